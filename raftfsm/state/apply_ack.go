@@ -58,6 +58,7 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 		}
 	}
 	s.ledger.completed += pending - b.pending()
+	ss.forgetWithheld(s)
 	switch {
 	case b.watch == nil:
 	case !s.hasWorkQueues() && pending > b.pending():

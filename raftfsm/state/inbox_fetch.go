@@ -31,8 +31,7 @@ type fetch struct {
 	dead, recv        rangeSet
 	clock             int64
 	dupTo             uint64
-	withheldTo        uint64
-	suspended         []string
+	withheld          []withholding
 	limit             uint64 // nothing beyond may be sent yet
 	clamped           bool   // and there is something
 	isolated          bool   // the limit is that of a suspect, which no commit of SentTo raises
@@ -154,7 +153,7 @@ func (f *fetch) source() (_ *queue, limit uint64, _ error) {
 	case ss.box != nil:
 		limit, f.member = ss.box.sendLimit(ss), ss.memberWindow(s)
 		if f.cursor <= ss.box.dupTo {
-			f.withheldTo, f.suspended = ss.withheldTo(), ss.suspendedFilters()
+			f.withheld = ss.withholdings()
 		}
 	}
 	return &ss.queue, limit, nil

@@ -75,39 +75,63 @@ func (u *sub) changeSuspension(s *Shard, at int64, room uint16) {
 	}
 }
 
-// withheldTo returns the last entry that a connection may have passed over for a suspension that has ended, or 0.
-// Few sessions have one, so it is no field of session.
-func (ss *session) withheldTo() uint64 { return ss.tenant.withheld[ss] }
-
-func (ss *session) setWithheldTo(seq uint64) {
-	if ss.tenant.withheld == nil {
-		ss.tenant.withheld = make(map[*session]uint64)
-	}
-	ss.tenant.withheld[ss] = seq
+// withholding says that a connection may have passed over the entries of a filter, up to a sequence.
+type withholding struct {
+	filter string
+	to     uint64
 }
 
-// suspendedFilters returns the filters of the suspended subscriptions that fill the inbox.
-func (ss *session) suspendedFilters() (filters []string) {
-	if len(ss.tenant.suspended) == 0 {
-		return nil
+// minWithholdings is how many ended suspensions a session remembers even if it has fewer subscriptions.
+const minWithholdings = 64
+
+// withheld returns the suspensions that have ended since an acknowledgement last emptied the inbox. Few sessions have
+// one, so it is no field of session.
+func (ss *session) withheld() []withholding { return ss.tenant.withheld[ss] }
+
+func (ss *session) setWithheld(list []withholding) {
+	if ss.tenant.withheld == nil {
+		ss.tenant.withheld = make(map[*session][]withholding)
 	}
-	for _, u := range ss.subs {
-		if !u.shared && u.suspendedAt() != 0 {
-			filters = append(filters, u.filter)
-		}
-	}
-	return filters
+	ss.tenant.withheld[ss] = list
 }
 
 // noteWithheld precedes each change that can end the suspension of a subscription.
 func (u *sub) noteWithheld() {
-	if ss := u.sess; !u.shared && u.suspendedAt() != 0 && ss.box != nil {
-		ss.setWithheldTo(ss.box.perhapsSent(ss))
+	ss := u.sess
+	if u.shared || u.suspendedAt() == 0 || ss.box == nil || ss.box.size().Count == 0 {
+		return
 	}
+	list := slices.DeleteFunc(ss.withheld(), func(w withholding) bool { return w.filter == u.filter })
+	if len(list) >= max(len(ss.subs), minWithholdings) {
+		list = slices.Delete(list, 0, 1)
+	}
+	ss.setWithheld(append(list, withholding{u.filter, ss.box.perhapsSent(ss)}))
+}
+
+// forgetWithheld follows an acknowledgement.
+func (ss *session) forgetWithheld(s *Shard) {
+	if len(ss.withheld()) > 0 && ss.box.size().Count == 0 {
+		delete(ss.tenant.withheld, ss)
+		ss.markDirty(s)
+	}
+}
+
+// withholdings returns a copy of withheld, and adds the suspended subscriptions that fill the inbox.
+func (ss *session) withholdings() []withholding {
+	list := slices.Clone(ss.withheld())
+	if len(ss.tenant.suspended) == 0 {
+		return list
+	}
+	for _, u := range ss.subs {
+		if !u.shared && u.suspendedAt() != 0 {
+			list = append(list, withholding{u.filter, noSeq})
+		}
+	}
+	return list
 }
 
 // mayBeWithheld reports whether a connection may have passed over an entry for a suspended subscription.
 func (f *fetch) mayBeWithheld(d *Delivery) bool {
-	matches := func(filter string) bool { return router.Matches(filter, d.Msg.Topic) }
-	return d.Share == "" && (d.Seq <= f.withheldTo || slices.ContainsFunc(f.suspended, matches))
+	covers := func(w withholding) bool { return d.Seq <= w.to && router.Matches(w.filter, d.Msg.Topic) }
+	return d.Share == "" && slices.ContainsFunc(f.withheld, covers)
 }

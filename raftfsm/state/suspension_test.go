@@ -101,3 +101,27 @@ func TestResumeLetsASharedSubscriptionFinishQoS2_I2(t *testing.T) {
 		t.Errorf("the message that was sent must count as a repetition: %v", shows(got))
 	}
 }
+
+func TestEndOfASuspensionLetsOtherSubscriptionsFinishQoS2_I2(t *testing.T) {
+	for _, step := range []command.SuspensionStep{command.Resume, command.Lapse} {
+		r := newShareRig(t, state.Options{})
+		c := r.connect("c")
+		r.one(command.OK, sub(c, filters(2, "a", "b", "c")...))
+		r.suspension(c, command.Suspend, 7, "a")
+		r.suspension(c, command.Suspend, 7, "c")
+		for _, topic := range []string{"a", "b", "c"} {
+			r.one(command.OK, pub(topic, "x", 2, expiry(5)))
+		}
+		r.one(command.OK, ack(c, 3))
+		r.suspension(c, step, 0, "a")
+		r.suspension(c, step, 0, "c")
+		r.one(command.OK, disc(c, command.DisconnectLost, 3))
+		r.later(5000)
+		c = r.connect("c")
+		if got := r.fetch(c); len(got) != 3 || got[0].Dup || !got[1].Dup || got[2].Dup {
+			t.Errorf("step %d: only the message that was sent must count as a repetition: %v", step, shows(got))
+		}
+		r.one(command.OK, command.AppendAck(nil, &command.Ack{Ref: c, Done: []command.Range{{From: 1, To: 3}}}))
+		r.later(1) // the emptied session must be stored as it is in memory
+	}
+}

@@ -33,8 +33,8 @@ type tenant struct {
 	streams    map[string]*streamPartition
 	streamTrie *router.Trie[*streamPartition]
 	cursors    map[*sub]string
-	suspended  map[*sub]int64      // see sub.suspendedAt
-	withheld   map[*session]uint64 // see session.withheldTo
+	suspended  map[*sub]int64             // see sub.suspendedAt
+	withheld   map[*session][]withholding // see session.withheld
 	// leftSessions and leftRoutes count the leftovers of a cut in sessions and routes. See Shard.leftovers.
 	leftSessions, leftRoutes int
 
