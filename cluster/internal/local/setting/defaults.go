@@ -35,6 +35,9 @@ var newDefaults = []newDefault{
 		unless: []string{KeyInboxMessages, KeyInboxBytes, keyShareMessages, keyShareBytes}},
 	{level: local.FeatureSafeDefaults, key: keyShareMessages, old: "10000000", new: "0"},
 	{level: local.FeatureSafeDefaults, key: keyShareBytes, old: "17179869184", new: "0"},
+	// Delayed messages are on disk, and their publishers wait when they fill it.
+	{level: local.FeatureSafeDefaults, key: keyDelayedMessages, new: "0"},
+	{level: local.FeatureSafeDefaults, key: keyDelayedBytes, new: "0"},
 	// Below this level, the sessions of these clients could not use broadcast logs.
 	{level: local.FeatureSafeDefaults, key: keyCopies, new: allClients},
 }
@@ -107,7 +110,6 @@ func ChangingDefaults(v *state.ControlView) (list []view.ChangedDefault) {
 	add("empty sessions after 30 days offline, while stored state is full", "kept", "deleted")
 	add("a shared subscription whose last member the cluster has disconnected", "deleted", "kept for 10 minutes")
 	add("a subscription that the ACL denies", "deleted", "suspended for a day")
-	add("publishers that fill a short disk", "refused", "wait")
 	return list
 }
 

@@ -71,6 +71,20 @@ func TestDefaultsChangeWithTheLevel(t *testing.T) {
 	}
 }
 
+func TestDelayedMessagesHaveOnlyChosenLimits(t *testing.T) {
+	v := upgraded(25)
+	if s := Current(v); s.DelayedMaxMessages != 2_000_000 || s.DelayedMaxBytes != 1<<30 {
+		t.Errorf("level 25 allows %d messages and %d bytes", s.DelayedMaxMessages, s.DelayedMaxBytes)
+	}
+	if s := Current(upgraded(26)); s.DelayedMaxMessages != 0 || s.DelayedMaxBytes != 0 {
+		t.Errorf("level 26 allows %d messages and %d bytes", s.DelayedMaxMessages, s.DelayedMaxBytes)
+	}
+	change(t, v, keyDelayedMessages, "2000000")
+	if v.FeatureLevel = 26; Current(v).DelayedMaxMessages != 2_000_000 {
+		t.Error("the upgrade has removed a limit that the operator has set")
+	}
+}
+
 func TestNewClusterHasOnlyConfiguredLimits(t *testing.T) {
 	formed := func(cfg *local.Config) string {
 		v := &state.ControlView{FeatureLevel: 26, Settings: map[string]string{}}
@@ -93,7 +107,7 @@ func TestChangingDefaultsOmitWhatWasChosen(t *testing.T) {
 	v := upgraded(25)
 	change(t, v, keySessionExpiryS, "2592000")
 	got := fmt.Sprint(ChangingDefaults(v))
-	for _, want := range []string{"{inbox.max_bytes 4GiB 0}", "{inbox.overflow drop_oldest refuse}", "{share.max_bytes 16GiB 0}", "{mqtt.copy_per_subscription - *}", "short disk"} {
+	for _, want := range []string{"{inbox.max_bytes 4GiB 0}", "{inbox.overflow drop_oldest refuse}", "{share.max_bytes 16GiB 0}", "{mqtt.copy_per_subscription - *}", "{delayed.max_bytes 1GiB 0}"} {
 		if !strings.Contains(got, want) || strings.Contains(got, "mqtt.max_session_expiry") {
 			t.Errorf("got %s, want %s and not mqtt.max_session_expiry", got, want)
 		}

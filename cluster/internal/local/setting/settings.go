@@ -69,7 +69,7 @@ const shareReturnAbsent = "30"
 // defaultBroadcastThreshold is the value of inbox.broadcast_threshold until it is set.
 const defaultBroadcastThreshold = "64"
 
-// The limits on delayed messages until they are set.
+// The limits on delayed messages below feature level 26, until they are set.
 const defaultDelayedMessages, defaultDelayedBytes = "2000000", "1073741824"
 
 // FormedPrefix begins the keys that keep the value with which the cluster was formed,
