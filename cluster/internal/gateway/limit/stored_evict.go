@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
 const (
@@ -25,27 +26,27 @@ const (
 func (l *Guard) evictWhileFull() {
 	for took := time.Duration(0); local.Sleep(l.Ctx, max(evictEvery, evictPause*took)) == nil; {
 		began := time.Now()
-		l.evict(evictAfter)
+		l.evict(evictAfter, evictLimit)
 		took = min(time.Since(began), time.Second)
 	}
 }
 
-// evict runs one round in the shards that this node leads.
-func (l *Guard) evict(offline time.Duration) {
+// evict runs one round in the shards that this node leads, and waits up to limit for each.
+func (l *Guard) evict(offline, limit time.Duration) {
 	for _, lead := range l.groups.LedShards() {
 		if !l.RefusesNewState() {
 			return
 		}
-		ctx, cancel := context.WithTimeout(l.Ctx, evictLimit)
-		deleted, err := lead.EvictSessions(ctx, offline, min(1+int(lead.State.Stats().Sessions)/evictShare, evictMost))
-		cancel()
-		if err != nil {
-			l.Log.Debug("could not delete unused sessions, retrying", zap.Uint32("group", lead.Shard), zap.Error(err))
-		}
-		if len(deleted) > 0 {
+		ctx, cancel := context.WithTimeout(l.Ctx, limit)
+		most := min(1+int(lead.State.Stats().Sessions)/evictShare, evictMost)
+		err := lead.EvictSessions(ctx, offline, most, func(deleted []command.SessionKey) {
 			l.met.evicted.Add(float64(len(deleted)))
 			l.Log.Info("deleted empty sessions that were offline for 30 days, because the stored state is full",
 				zap.Uint32("group", lead.Shard), zap.Int("sessions", len(deleted)), zap.String("oldest", deleted[0].ClientID))
+		})
+		cancel()
+		if err != nil {
+			l.Log.Debug("could not delete unused sessions, retrying", zap.Uint32("group", lead.Shard), zap.Error(err))
 		}
 	}
 }
