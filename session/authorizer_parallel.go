@@ -105,7 +105,8 @@ func (p *permits) publishesAhead(first authorizer.Question) []authorizer.Questio
 	if !rd.hasInput() {
 		return questions
 	}
-	ahead := mqtt.NewReader(io.MultiReader(bytes.NewReader(rd.codec.Unread()), bytes.NewReader(rd.early)), mqtt.Limits{})
+	early := rd.early[min(rd.codec.Unspooled(), len(rd.early)):]
+	ahead := mqtt.NewReader(io.MultiReader(bytes.NewReader(rd.codec.Unread()), bytes.NewReader(early)), mqtt.Limits{})
 	ahead.SetVersion(p.conn.params.version)
 	for n := 0; n < packetsAhead && len(questions) < maxParallel; n++ {
 		packet, err := ahead.Next()

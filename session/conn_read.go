@@ -204,18 +204,33 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 		return c.onAnswer(p, a)
 	}
 	size := c.reader.codec.Size()
-	if c.inbound.mustWait(p) {
-		return c.setAside(waitingPublish{Publish: p, size: size})
+	if !c.inbound.followsWaiting(p) {
+		if waits, ok := c.admitAndPublish(p, size); !waits {
+			return ok
+		}
 	}
-	return c.admitAndPublish(p, size)
+	return c.setAside(waitingPublish{Publish: p, size: size})
 }
 
-func (c *Conn) admitAndPublish(p *mqtt.Publish, size int) bool {
+// admitAndPublish handles a publish, unless that is valid and waits for disk space. ok is false if the reader must stop.
+func (c *Conn) admitAndPublish(p *mqtt.Publish, size int) (waits, ok bool) {
 	if !c.awaitCapacity(p, size) {
 		c.handleBacklog(p)
-		return false
+		return false, false
 	}
-	return c.inbound.publish(p, size)
+	in := &c.inbound
+	if p.Content != nil {
+		defer func() { in.msg.Content = nil }() // an idle connection must not keep the file of its last payload
+	}
+	switch valid, ok := in.check(p, size); {
+	case !valid:
+		return false, ok
+	case !in.lacksSpace(&in.msg) || in.isRetransmission(p):
+		return false, in.publish(p, size)
+	case in.params.meta.device != nil: // it waits by itself, because it retransmits a publish that gets no reply
+		return false, in.refuse(p, &refusal{code: mqtt.QuotaExceeded, label: refusedDiskLow})
+	}
+	return true, true
 }
 
 // awaitCapacity waits for the window, the work budget, the rate limits and admission. It returns false if the

@@ -110,26 +110,38 @@ func (in *inbound) isNew(p *mqtt.Publish) (isNew, ok bool) {
 	return !in.confirmResent(p), true
 }
 
-// publish checks a PUBLISH of size bytes, and passes it to the cluster. It returns false if the reader must stop.
-func (in *inbound) publish(p *mqtt.Publish, size int) bool {
+// check reports whether a PUBLISH of size bytes is a valid message, which is then in msg. It handles any other one. ok
+// is false if the reader must stop.
+func (in *inbound) check(p *mqtt.Publish, size int) (valid, ok bool) {
 	if p.QoS > 0 && in.params.durable && in.followsUnreadRefusal() {
-		return true // the client resends it after the refused one; a DISCONNECT may still follow
+		return false, true // the client resends it after the refused one; a DISCONNECT may still follow
 	}
 	if isNew, ok := in.isNew(p); !isNew {
-		return ok
+		return false, ok
 	}
-	m := &in.msg
-	if in.fillMessage(m, in.params, p); m.Content != nil {
-		defer func() { m.Content = nil }() // an idle connection must not keep the file of its last payload
-	}
-	if terms.IsAnswer(p.Topic) {
-		return in.unexpectedAnswer(p, size)
+	if in.fillMessage(&in.msg, in.params, p); terms.IsAnswer(p.Topic) {
+		return false, in.unexpectedAnswer(p, size)
 	}
 	if r := in.checkPublish(in.params, p); r != nil {
-		return in.refuse(p, r)
+		return false, in.refuse(p, r)
 	}
-	if in.params.meta.device != nil && in.lacksSpace(p) { // see mustWait
-		return in.refuse(p, &refusal{code: mqtt.QuotaExceeded, label: refusedDiskLow})
+	return true, true
+}
+
+// isRetransmission reports whether a PUBLISH that has passed check repeats an unreleased one of this connection.
+func (in *inbound) isRetransmission(p *mqtt.Publish) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return p.QoS == 2 && in.ids.Holds(p.PacketID)
+}
+
+// publish passes a PUBLISH that has passed check to the cluster. It returns false if the reader must stop.
+func (in *inbound) publish(p *mqtt.Publish, size int) bool {
+	m := &in.msg
+	if p.QoS > 0 && isLost(p.Content) { // the client still has the payload, and resends it
+		in.report.publishFailed(refusedDiskLow)
+		in.end(causeOf(closeBackend, "the payload of a publish was discarded for lack of disk space"))
+		return false
 	}
 	if router.IsDelayed(p.Topic) {
 		if r, err := in.prepareDelayed(in.life.ctx, in.params.ident.Tenant, p.Topic); r != nil {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
-	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
@@ -48,24 +47,26 @@ type waitingList struct {
 	abandoned bool
 }
 
-// lacksSpace reports whether a publish needs disk space that the cluster does not have.
-func (in *inbound) lacksSpace(p *mqtt.Publish) bool {
-	if p.QoS == 0 || terms.IsAnswer(p.Topic) {
-		return false
-	}
-	m := &in.msg
-	m.Topic, m.Payload, m.Props, m.Body.Size = p.Topic, p.Payload, p.Props, uint64(p.ContentSize)
-	m.QoS, m.Retain = p.QoS, p.Retain
-	return in.params.gate.LacksSpace(in.life.ctx, in.params.ident.Tenant, m)
+// lacksSpace reports whether a message needs disk space that the cluster does not have.
+func (in *inbound) lacksSpace(m *command.Message) bool {
+	return m.QoS > 0 && in.params.gate.LacksSpace(in.life.ctx, in.params.ident.Tenant, m)
 }
 
-// mustWait reports whether a publish has to be set aside. Acknowledgements keep the order of their publishes, so only
-// QoS 0 can pass a waiting one. An MQTT-SN client waits by itself: it retransmits a publish that gets no reply.
-func (in *inbound) mustWait(p *mqtt.Publish) bool {
-	if w := in.waiting; w != nil {
-		return p.QoS > 0 || w.topics[string(p.Topic)] > 0
+// firstLacksSpace reports whether the first waiting publish must go on waiting. That one has passed inbound.check.
+func (in *inbound) firstLacksSpace() bool {
+	if len(in.waiting.list) == 0 {
+		return false
 	}
-	return in.params.meta.device == nil && in.lacksSpace(p)
+	var m command.Message
+	in.fillMessage(&m, in.params, in.waiting.list[0].Publish)
+	return in.lacksSpace(&m)
+}
+
+// followsWaiting reports whether a publish must not overtake the waiting ones. Acknowledgements keep the order of their
+// publishes, so only QoS 0 can pass.
+func (in *inbound) followsWaiting(p *mqtt.Publish) bool {
+	w := in.waiting
+	return w != nil && (p.QoS > 0 || w.topics[string(p.Topic)] > 0)
 }
 
 // setAside adds a publish to the waiting list, and blocks while that is over its limit. It returns false if the reader
@@ -131,7 +132,7 @@ func (c *Conn) awaitSpace() bool {
 	var heardAt atomic.Int64 // in ns of node.now; math.MaxInt64 while further input cannot be seen
 	heardAt.Store(in.now())
 	c.throttleWatching(func() bool {
-		for in.waitingFull() && in.lacksSpace(in.waiting.list[0].Publish) && in.life.sleep(spacePoll) {
+		for in.waitingFull() && in.firstLacksSpace() && in.life.sleep(spacePoll) {
 			if _, closed := in.socketState(); closed || left.Load() || in.life.lost.Load() != 0 || in.life.isEnding() {
 				c.abandonWaiting()
 			} else if timeout := in.params.keepAliveTimeout(); timeout > 0 && in.now()-heardAt.Load() >= int64(timeout) {
@@ -168,12 +169,14 @@ func (c *Conn) pollSpace() bool {
 // reader must stop.
 func (c *Conn) releaseWaiting() bool {
 	in, w := &c.inbound, c.inbound.waiting
-	for len(w.list) > 0 && !in.lacksSpace(w.list[0].Publish) {
+	for waits := in.firstLacksSpace(); !waits && len(w.list) > 0; {
 		c.reader.endWait()
-		p := w.list[0]
-		w.list[0], w.list = waitingPublish{}, w.list[1:]
-		in.countWaiting(&p, -1)
-		if !c.continuePublish(&p) {
+		p, ok := &w.list[0], false
+		if waits, ok = c.continuePublish(p); !waits {
+			in.countWaiting(p, -1)
+			*p, w.list = waitingPublish{}, w.list[1:]
+		}
+		if !ok {
 			return false
 		}
 	}
@@ -185,25 +188,20 @@ func (c *Conn) releaseWaiting() bool {
 	return true
 }
 
-// continuePublish handles a publish that has waited. It returns false if the reader must stop.
-func (c *Conn) continuePublish(p *waitingPublish) bool {
-	switch {
-	case p.answered != nil:
-		done, ok := c.reserveAnswer(p.Publish)
-		if done != nil {
-			select {
-			case o := <-p.answered:
-				done(o)
-			case <-c.life.ctx.Done():
-			}
-		}
-		return ok
-	case p.QoS > 0 && isLost(p.Content): // the client still has the payload, and resends it
-		c.discardWaiting(p)
-		c.inbound.end(causeOf(closeBackend, "the payload of a waiting publish was discarded for lack of disk space"))
-		return false
+// continuePublish is admitAndPublish for a publish that has waited.
+func (c *Conn) continuePublish(p *waitingPublish) (waits, ok bool) {
+	if p.answered == nil {
+		return c.admitAndPublish(p.Publish, p.size)
 	}
-	return c.admitAndPublish(p.Publish, p.size)
+	done, ok := c.reserveAnswer(p.Publish)
+	if done != nil {
+		select {
+		case o := <-p.answered:
+			done(o)
+		case <-c.life.ctx.Done():
+		}
+	}
+	return false, ok
 }
 
 // dropRetransmission removes a waiting QoS 2 publish whose original the client is releasing. Once its packet ID is

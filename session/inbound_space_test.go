@@ -1,12 +1,14 @@
 package session_test
 
 import (
+	"bytes"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
 	"github.com/flotilla-mqtt/flotilla/session/terms"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -161,9 +163,102 @@ func TestWaitingRetransmissionIsNotPublishedAgain(t *testing.T) {
 		sub.ExpectPublish(t, "full", "once")
 		r.fill("full")
 		p.Dup = true
-		c.MustSend(t, p, &mqtt.Pubrel{PacketID: 7})
+		c.MustSend(t, pub("full", "waits", 1, 8), p, &mqtt.Pubrel{PacketID: 7})
 		expect[*mqtt.Pubcomp](r, c)
 		r.fill("")
+		sub.ExpectPublish(t, "full", "waits")
 		sub.ExpectNothing(t, 5*time.Second)
+	})
+}
+
+func TestCommittedRetransmissionNeedsNoSpace(t *testing.T) {
+	for _, reconnects := range []bool{false, true} {
+		run(t, func(r *rig) {
+			c, _ := r.durable(mqtt.V5, "pub")
+			p := pub("full", "once", 2, 7)
+			c.MustSend(t, p)
+			expect[*mqtt.Pubrec](r, c)
+			if r.fill("full"); reconnects {
+				c.Close()
+				c, _ = r.durable(mqtt.V5, "pub")
+			}
+			p.Dup = true
+			c.MustSend(t, p)
+			if ack := expect[*mqtt.Pubrec](r, c); ack.Code.Failed() {
+				r.Errorf("got %+v", ack)
+			}
+			c.MustSend(t, pub("full", "another message with the same packet ID", 2, 7))
+			c.ExpectNothing(r.T, time.Minute)
+		})
+	}
+}
+
+func TestDeniedPublishNeedsNoSpace(t *testing.T) {
+	for _, followsWaiting := range []bool{false, true} {
+		run(t, func(r *rig) {
+			c := r.open(mqtt.V5, "pub")
+			r.changeRights(fewer{prefix: "no"})
+			if followsWaiting {
+				r.fill("full")
+				c.MustSend(t, pub("full", "x", 1, 1))
+				settle()
+			}
+			r.fill("no")
+			c.MustSend(t, pub("no", "x", 1, 2), pub("other", "x", 1, 3))
+			if followsWaiting {
+				r.expectPubacks(c, 1, 1)
+			}
+			if ack := expect[*mqtt.Puback](r, c); ack.Code != mqtt.NotAuthorized {
+				r.Errorf("got %+v", ack)
+			}
+			r.expectPubacks(c, 3, 3)
+		})
+	}
+}
+
+type memorySpool struct{ bytes.Buffer }
+
+func (s *memorySpool) ReadAt(p []byte, off int64) (int, error) {
+	return bytes.NewReader(s.Bytes()).ReadAt(p, off)
+}
+
+// The rate limit makes the release read ahead, in the middle of a payload that looks like PINGREQ packets.
+func TestReleaseDoesNotTakeAPayloadForPackets(t *testing.T) {
+	runCfg(t, func(cfg *session.Config) {
+		cfg.ClientMessages = 1
+		cfg.Spool = func() (session.Spool, error) { return new(memorySpool), nil }
+	}, func(r *rig) {
+		c := r.dial(mqtt.V311)
+		c.Connect(t, &mqtt.Connect{ClientID: "pub", CleanStart: true, KeepAlive: 60})
+		r.fill("full")
+		for pid := range uint16(5) {
+			c.MustSend(t, pub("full", "x", 1, pid+1))
+		}
+		packet, err := mqtt.Append(nil, mqtt.V311, pub("large", strings.Repeat("\xc0\x00", command.LargePayload), 1, 6))
+		if err != nil {
+			r.Fatal(err)
+		}
+		write := func(b []byte) {
+			if err := c.SendRaw(b); err != nil {
+				r.Error(err)
+			}
+		}
+		last := len(packet) - 20
+		write(packet[:last])
+		r.fill("")
+		time.Sleep(1500 * time.Millisecond)
+		write(packet[last:])
+		c.MustSend(t, &mqtt.Pingreq{})
+		pings := 0
+		for acks := 0; acks < 6; {
+			if _, isPing := c.MustRecv(r.T).(*mqtt.Pingresp); isPing {
+				pings++
+			} else {
+				acks++
+			}
+		}
+		if c.ExpectNothing(r.T, time.Second); pings != 1 {
+			r.Errorf("got %d PINGRESP packets for one PINGREQ", pings)
+		}
 	})
 }

@@ -32,6 +32,7 @@ type lookahead struct {
 
 // scan counts the packets whose fixed header has arrived since the previous call.
 func (l *lookahead) scan(rd *reader) {
+	l.bytes = max(l.bytes, rd.codec.Unspooled()) // waiting publishes can be released in the middle of a payload
 	for buffered := rd.codec.Unread(); l.bytes < len(buffered)+len(rd.early); {
 		var header [5]byte
 		n := copy(header[:], buffered[min(l.bytes, len(buffered)):])

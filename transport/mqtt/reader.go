@@ -64,6 +64,15 @@ func (r *Reader) Buffered() int { return r.w - r.r }
 // Unread returns the bytes that Buffered counts. They are valid until the next call of Next, and must not be changed.
 func (r *Reader) Unread() []byte { return r.buf[r.r:r.w:r.w] }
 
+// Unspooled returns how many bytes of a spooled payload the source still owes, after Next has failed with a timeout.
+// They precede the next packet.
+func (r *Reader) Unspooled() int {
+	if r.spool == nil {
+		return 0
+	}
+	return r.spool.left
+}
+
 // Ready reports whether Next can return without reading from the source.
 func (r *Reader) Ready() bool {
 	if r.err != nil {

@@ -46,8 +46,12 @@ func (o *outgoing) upload(ctx context.Context, to publish.Target) ([]byte, error
 	return o.gw.upload(ctx, o.routing, o.Message.Message, o.raw, to)
 }
 
-// noSpaceForPayload is the outcome of a publish for which Divide failed.
-func noSpaceForPayload() session.Outcome {
+// noSpaceForPayload is the outcome of a publish for which Divide failed. A client resends it only if it gets no
+// acknowledgement.
+func noSpaceForPayload(qos byte) session.Outcome {
+	if qos > 0 {
+		return session.Outcome{Err: session.ErrNoSpace, Reason: local.DropDiskLow}
+	}
 	return session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow}
 }
 

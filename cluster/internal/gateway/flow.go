@@ -110,7 +110,7 @@ func (g *publishGate) Publish(ctx context.Context, tenant string, m *command.Mes
 
 // LacksSpace implements session.PublishGate.
 func (g *publishGate) LacksSpace(ctx context.Context, tenant string, m *command.Message) bool {
-	return g.gw.lacksSpace(ctx, tenant, m)
+	return g.gw.payloads.LacksSpace(m) || g.gw.lacksSpace(ctx, tenant, m)
 }
 
 // ViaShard implements session.PublishGate.

@@ -32,11 +32,12 @@ func (gw *Gateway) publish(ctx context.Context, flow *publish.Flow, tenant strin
 		return
 	}
 	done := gw.watched(tenant, m, v.Unstored, report)
-	m, err := gw.payloads.Divide(m)
+	divided, err := gw.payloads.Divide(m)
 	if err != nil {
-		done(noSpaceForPayload())
+		done(noSpaceForPayload(m.QoS))
 		return
 	}
+	m = divided
 	if !local.Planted("lease-unchecked-after-pause") {
 		err = gw.awaitRouting(ctx)
 	}

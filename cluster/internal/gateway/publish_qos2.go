@@ -24,7 +24,7 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 	done = gw.watched(ref.Tenant, m, false, done)
 	divided, err := gw.payloads.Divide(m)
 	if err != nil {
-		done(noSpaceForPayload())
+		done(noSpaceForPayload(m.QoS))
 		return
 	}
 	m = divided

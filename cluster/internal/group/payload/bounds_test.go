@@ -28,7 +28,7 @@ func smallDisk(t *testing.T, free *atomic.Int64) (n *cluster.Node, count func(na
 func TestStalledSubscriberPaysForItsFiles(t *testing.T) {
 	var free atomic.Int64
 	free.Store(4 << 20)
-	n, count := smallDisk(t, &free)
+	n, _ := smallDisk(t, &free)
 	release := make(chan struct{})
 	defer close(release)
 	stalled, err := mqttc.Dial(t.Context(), mqttc.Options{
@@ -52,18 +52,40 @@ func TestStalledSubscriberPaysForItsFiles(t *testing.T) {
 		}
 		return ""
 	})
+}
 
-	picture.Payload = randomPayload(8<<20, 1)
-	if code := clustertest.Send(t, camera, picture); code != mqtt.QuotaExceeded {
-		t.Errorf("a payload that does not fit: %v", code)
-	}
-	picture.QoS = 0
-	clustertest.Send(t, camera, picture)
-	clustertest.Publish(t, camera, "small", "x", 1) // the connection is still usable
-	refused, dropped := count("flotilla_publish_refused_total", "disk_low"), count("flotilla_messages_dropped_total", "disk_low")
-	if refused != 1 || dropped != 1 {
-		t.Errorf("%v refused and %v dropped as disk_low, want 1 of each", refused, dropped)
-	}
+// A refusal with 0x97 would lose the message, because common libraries report it as sent.
+func TestPayloadThatDoesNotFitWaitsForSpace(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		var free atomic.Int64
+		free.Store(4 << 20)
+		n, count := smallDisk(t, &free)
+		camera := clustertest.Dial(t, n, "camera", true, nil)
+		picture := mqtt.Publish{Topic: []byte("picture"), Payload: randomPayload(3<<20, 1)}
+		clustertest.Send(t, camera, picture)
+		clustertest.Publish(t, camera, "small", "x", 1) // QoS 0 is dropped, and the connection is still usable
+
+		picture.QoS = 1
+		outcome := make(chan error, 1)
+		go func() {
+			_, err := camera.Publish(t.Context(), &picture)
+			outcome <- err
+		}()
+		if time.Sleep(5 * time.Second); len(outcome) > 0 {
+			t.Fatalf("the publish has not waited: %v", <-outcome)
+		}
+		free.Store(1 << 30)
+		if time.Sleep(3 * time.Second); len(outcome) == 0 || <-outcome == nil {
+			t.Fatal("the connection must close without an acknowledgement, so that the client resends the payload")
+		}
+		if code := clustertest.Send(t, clustertest.Dial(t, n, "camera", true, nil), picture); code.Failed() {
+			t.Errorf("the resent payload: %v", code)
+		}
+		refused, dropped := count("flotilla_publish_refused_total", "disk_low"), count("flotilla_messages_dropped_total", "disk_low")
+		if refused != 1 || dropped != 1 {
+			t.Errorf("%v refused and %v dropped as disk_low, want 1 of each", refused, dropped)
+		}
+	})
 }
 
 // TestRetainedPayloadWithoutSpace: clean sessions read it from its shard. Durable sessions in another shard wait

@@ -64,6 +64,11 @@ func discarded(m *command.Message) bool {
 	return ok && f.Lost()
 }
 
+// LacksSpace reports whether the payload of a message was discarded, and would be again even if there were no other files.
+func (pc *Carrier) LacksSpace(m *command.Message) bool {
+	return discarded(m) && int64(m.Body.Size) > pc.spool.budget()
+}
+
 // Lost implements session.Evictable.
 func (f *file) Lost() bool { return f.lost.Load() }
 
