@@ -5,6 +5,7 @@ import (
 	"encoding/csv"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -42,6 +43,20 @@ func columnNames(titles []string) ([]string, error) {
 // namesCredentials reports whether columns are those of a complete header.
 func namesCredentials(columns []string) bool {
 	return slices.Contains(columns, "user_id") && (slices.Contains(columns, "password") || slices.Contains(columns, "password_hash"))
+}
+
+// credentialTitle matches what lists call the columns for names and passwords, in lower case and without separators.
+var credentialTitle = regexp.MustCompile(`^(?:(?:user|login|account|client|device)(?:name|id)?|name|id|uid|e?mail|` +
+	`(?:pass(?:word|wd|phrase)?|pwd?)(?:hash)?|hash|secret)$`)
+
+// titlesCredentials reports whether a row has column titles in place of both its name and its password, such as
+// login,pass. It is the header of another list, and everybody could guess such a login.
+func titlesCredentials(columns, cells []string) bool {
+	isTitle := func(column string) bool {
+		i := slices.Index(columns, column)
+		return i >= 0 && i < len(cells) && credentialTitle.MatchString(withoutSeparators.Replace(strings.ToLower(strings.TrimSpace(cells[i]))))
+	}
+	return isTitle("user_id") && (isTitle("password") || isTitle("password_hash"))
 }
 
 // isHeader reports whether a line is meant to name columns, even if it lacks one.

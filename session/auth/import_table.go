@@ -57,7 +57,7 @@ func csvRows(text []byte, titled bool) (table, error) {
 		if (err == nil || errors.Is(err, csv.ErrFieldCount)) && strings.TrimSpace(strings.Join(cells, "")) == "" {
 			continue // an empty row of a spreadsheet
 		}
-		if again, _ := columnNames(cells); namesCredentials(again) {
+		if again, _ := columnNames(cells); namesCredentials(again) || titlesCredentials(columns, cells) {
 			// In joined files, other columns would be misread, and a second title would look like a user.
 			if line, _ := r.FieldPos(0); titled || !slices.Equal(again, columns) {
 				return t, fmt.Errorf("line %d: another header begins here: import each list from its own file", line)

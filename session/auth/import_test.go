@@ -114,6 +114,9 @@ func TestImportChecksEachRow(t *testing.T) {
 	cases := map[string]string{
 		ann + "Username, Password\nbob,secret":                  "[ann bob] [] []",
 		ann + `"user_id","password"` + "\nbob,secret":           "[ann bob] [] []",
+		ann + "login,pass\nbob,secret":                          "error: line 3: another header",
+		ann + "PWD,User Name\nsecret,bob":                       "error: line 3: another header",
+		ann + "login,x7\nbob,pass":                              "[ann !login !bob] [] []",
 		ann + "password,username\nsecret,bob":                   "error: line 3: another header",
 		ann + "user_id,password,salt\nbob,secret,":              "error: line 3: another header",
 		"Hall,A\n" + ann + "Hall,B\n" + ann:                     "error: line 5: another header",
