@@ -67,6 +67,7 @@ func mistakes() map[string]string {
 
 		"\nusers:\n  - name: a\n  - name: b\n   groups: x\n  - name: c\n":             "b:5: did not find",
 		"users:\n- name: a\n- {name: b, groups: [x}":                                  "b:3: did not find",
+		"acl:\n  rules:\n  - {allow: all, topics: [d/${username}/#]}":                 "in quotes",
 		"users: []\n---\nusers:\n- name: *x\n":                                        "b:4: unknown anchor",
 		"users:\n- name: a\n- name: 'b\n- name: c\n- name: d\n- name: e\n- name: f\n": "b:3: found unexpected end",
 		"users:\n- name: a\x01\n- name: b\n":                                          "b:2: control",

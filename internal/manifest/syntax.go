@@ -10,6 +10,8 @@ import (
 	"strconv"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/flotilla-mqtt/flotilla/session/acl"
 )
 
 // lineReader gives the YAML decoder at most one line at a time, and so knows how far it has read.
@@ -58,7 +60,7 @@ func locate(ctx context.Context, text []byte, read int, cause error) error {
 			good = n
 		}
 	}
-	return fmt.Errorf("line %d: %s", bad, message)
+	return fmt.Errorf("line %d: %s%s", bad, message, acl.QuoteHint(text[ends[max(bad-1, 0)]:ends[bad]], cause))
 }
 
 // firstError returns io.EOF for a text without a syntax error.

@@ -12,9 +12,14 @@ import (
 // maxWarnings bounds the warnings about a file, which may repeat a mistake for each of its users.
 const maxWarnings = 10
 
-// Ineffective returns a warning about the first topic of a rule that can never match, or "". Such a rule is no
-// error, because existing lists and files must stay valid.
+// Ineffective returns a warning about a group among the users of a rule, or about its first topic that can never
+// match, or "". Such a rule is no error, because existing lists and files must stay valid.
 func Ineffective(r *command.Rule) string {
+	for _, user := range r.Users {
+		if group, ok := strings.CutPrefix(user, "group:"); ok {
+			return fmt.Sprintf("%.80q in users names a user, not a group: write groups: [%.80q]", user, group)
+		}
+	}
 	for _, topic := range r.Topics {
 		if why := neverMatches(r, topic); why != "" {
 			return fmt.Sprintf("the topic %.80q has no effect: %s", topic, why)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -73,12 +74,23 @@ func document(text []byte) (*yaml.Node, error) {
 	if err := d.Decode(&doc); errors.Is(err, io.EOF) {
 		return nil, errors.New(`it is empty: write "rules: []" if there are none`)
 	} else if err != nil {
-		return nil, errors.New(strings.TrimPrefix(err.Error(), "yaml: "))
+		return nil, errors.New(strings.TrimPrefix(err.Error(), "yaml: ") + QuoteHint(text, err))
 	}
 	if err := d.Decode(&more); !errors.Is(err, io.EOF) {
 		return nil, errors.New("only one YAML document is allowed: remove the others")
 	}
 	return doc.Content[0], nil
+}
+
+// barePlaceholder matches a value that has a placeholder and no quotes.
+var barePlaceholder = regexp.MustCompile(`(?:[\[,]|:\s)\s*[^\s"',\[]*\$\{`)
+
+// QuoteHint returns the advice to append to a YAML syntax error that the braces of a placeholder can have caused, or "".
+func QuoteHint(text []byte, err error) string {
+	if !strings.Contains(err.Error(), "did not find expected ','") || !barePlaceholder.Match(text) {
+		return ""
+	}
+	return `: put a value with a placeholder in quotes, as in ["d/${username}/#"]`
 }
 
 func decode(text []byte) (*rules, error) {
