@@ -127,11 +127,11 @@ func (t *tenantPlanner) createQueue(q queue, source *stream) {
 	default:
 		t.checkLength(q.at, router.JoinShare(q.Name, q.Filter))
 	}
-	t.steps = append(t.steps, newStep(t.change(create, "queue", q.id(), lines(q.fields()[2:])),
+	t.add(t.change(create, "queue", q.id(), lines(q.fields()[2:])), t.request(http.MethodPost, client.PathShares, nil, q.NewQueue),
 		func(ctx context.Context) (view.Rollout, error) {
 			_, err := t.read.api.DeclareQueue(ctx, q.NewQueue)
 			return view.Rollout{}, err
-		}))
+		})
 }
 
 func (t *tenantPlanner) updateQueue(have *queue, q queue) {

@@ -68,7 +68,8 @@ func deleteRule(ctx context.Context, c *change) {
 	l.Rules = slices.DeleteFunc(l.Rules, func(r view.Rule) bool { return strconv.FormatUint(r.ID, 10) == c.id })
 }
 
-func (t *tenant) permissions(l *view.RuleList) *Permissions {
+// permissions evaluates a list with the present reservations and the given ones.
+func (t *tenant) permissions(l *view.RuleList, reserved ...string) *Permissions {
 	rules := make([]command.Rule, len(l.Rules))
 	for i := range rules {
 		var err error
@@ -77,7 +78,7 @@ func (t *tenant) permissions(l *view.RuleList) *Permissions {
 			return NewPermissions(l.RuleOptions, nil)
 		}
 	}
-	return NewPermissions(l.RuleOptions, rules, t.oldRules.ReservedQueues...)
+	return NewPermissions(l.RuleOptions, rules, slices.Concat(t.oldRules.ReservedQueues, reserved)...)
 }
 
 // accessChange finds what sessions and users lose or gain when rules or groups change.

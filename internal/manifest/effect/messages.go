@@ -91,6 +91,9 @@ func purgeQueue(ctx context.Context, c *change) {
 // changeQueue also reports an empty queue, as changeStream does.
 func changeQueue(ctx context.Context, c *change) {
 	next, s := bodyOf[view.QueueChange](c), c.share(ctx)
+	if next.Reserve {
+		c.reserve(s)
+	}
 	off := func(was bool, is *bool) bool { return was && is != nil && !*is }
 	if d := s.Declared; off(d.DeadLetterExpired, next.DeadLetterExpired) || off(d.DeadLetterRejected, next.DeadLetterRejected) ||
 		off(d.DeadLetterOverflow, next.DeadLetterOverflow) {

@@ -50,6 +50,7 @@ func Predict(ctx context.Context, api *client.Client, changes []view.Change) ([]
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.tenants)) {
 		p.tenants[name].compareAccess(ctx)
+		p.tenants[name].findExcludedMembers(ctx)
 		p.tenants[name].findDesertedShares(ctx)
 	}
 	if err := cmp.Or(p.err, ctx.Err()); err != nil {

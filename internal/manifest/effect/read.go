@@ -34,6 +34,7 @@ type tenant struct {
 	deletedUsers       []*change
 	disabledUsers      map[string]bool
 	leaving            map[member]*change
+	reserving          []reservation
 }
 
 // sessionInfo is the part of a view.Session that a prediction keeps in memory.

@@ -38,7 +38,7 @@ func routes() []route {
 
 		{"PATCH /streams/{id}", changeStream}, {"DELETE /streams/{id}", deleteStream}, {"DELETE /backfills/{id}", cancelBackfill},
 		{"PATCH /shares/{id}", changeQueue}, {"DELETE /shares/{id}", deleteShare}, {"POST /shares/{id}/rewind", rewindGroup},
-		{"DELETE /shares/{id}/messages", purgeQueue}, {"DELETE /shares/{id}/messages/{message}", deleteOneMessage},
+		{"POST /shares", declareQueue}, {"DELETE /shares/{id}/messages", purgeQueue}, {"DELETE /shares/{id}/messages/{message}", deleteOneMessage},
 		{"DELETE /delayed", cancelDelayed}, {"DELETE /delayed/{id}", deleteOneMessage}, {"DELETE /retained", deleteRetained},
 		{"PATCH /settings", changeSettings}, {"POST /restore", restore},
 
@@ -54,7 +54,7 @@ func routes() []route {
 	}
 	for _, pattern := range []string{
 		// These add something, or move messages without losing one.
-		"POST /messages", "POST /streams", "POST /shares", "POST /sessions/import",
+		"POST /messages", "POST /streams", "POST /sessions/import",
 		"POST /streams/{id}/backfill", "POST /shares/{id}/retry", "POST /shares/{id}/retry/{message}",
 		"POST /shares/{id}/retry-now",
 		// Nobody has the new credentials yet, and join tokens do not concern clients.
