@@ -234,7 +234,8 @@ func (p *pubRun) settle(ctx context.Context, c *mqttc.Client) error {
 		if now := p.acked.Load(); now != before {
 			before, since = now, time.Now()
 		} else if time.Since(since) > p.timeout {
-			return failf(exitTimeout, "%d messages were not acknowledged within %s", c.Session().Len(), p.timeout)
+			return failf(exitTimeout, "%d messages were not acknowledged within %s: flotilla cluster health "+
+				"shows whether the cluster holds publishes back, for example on a short disk", c.Session().Len(), p.timeout)
 		}
 	}
 	return nil

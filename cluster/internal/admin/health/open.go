@@ -44,7 +44,7 @@ func (mo *Monitor) openings() (open []string) {
 		if name, filter, _, _ := router.SplitShare(q.ClientID); named < maxOpenQueues && !mo.allowsByDefault(q.Tenant) && !v.Roster.Removed(q.Tenant) {
 			named++
 			open = append(open, fmt.Sprintf("a reader of %.200q needs no rule to join the queue %.200q of tenant %s: "+
-				"name its workers with flotilla queue set --workers", filter, name, command.TenantName(q.Tenant)))
+				"name its workers with flotilla queue set %.200s --workers USER", filter, name, command.TenantName(q.Tenant), name))
 		}
 	}
 	return open

@@ -105,7 +105,9 @@ func (k *Keeper) judgeTopic(ctx context.Context, r *revision, id *session.Identi
 		out = view.AccessVerdict{Allowed: true, By: "filters", Reason: "allowed by acl.filters=any: each delivery is authorized separately"}
 	}
 	if prefixed, denied := r.policy.JudgePrefixed(id, action, []byte(q.Topic)); denied {
-		out = k.verdictView(prefixed)
+		if out = k.verdictView(prefixed); prefixed.By == acl.ByQueue {
+			out.Reason += ", " + router.CanonicalFilter(q.Topic)
+		}
 	} else if delegated, _ := r.policy.Delegates(id, action == acl.Publish, []byte(subject)); delegated && out.By != "broker" {
 		out = k.judgeDelegated(ctx, id, q, subject, out)
 	}
@@ -201,7 +203,7 @@ func (k *Keeper) verdictView(v acl.Verdict) view.AccessVerdict {
 	case acl.ByDefault:
 		out.By, out.Reason = "default", out.Reason+": no rule matches"
 	case acl.ByQueue:
-		out.By, out.Reason = "default", "denied: this is a declared queue or that of a connector, and no rule allows $share/NAME/FILTER"
+		out.By, out.Reason = "default", "denied: this is a declared queue or that of a connector, and no rule allows its name"
 	case acl.ByCluster:
 		out.By = "cluster"
 	case acl.ByGrant:

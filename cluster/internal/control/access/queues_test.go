@@ -25,7 +25,7 @@ func TestOldQueueStaysOpenUntilItIsReserved(t *testing.T) {
 			return !ack[0].Failed()
 		}
 		listed := func() bool {
-			return slices.ContainsFunc(r.n.Status(ctx).Open, func(s string) bool { return strings.Contains(s, `the queue "q"`) })
+			return slices.ContainsFunc(r.n.Status(ctx).Open, func(s string) bool { return strings.Contains(s, "queue set q --workers") })
 		}
 		if joins() {
 			t.Error("a reader has joined a new queue")
