@@ -14,6 +14,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/internal/manifest/effect"
 )
@@ -46,6 +47,8 @@ type reviewer struct {
 	// last is the change that was reviewed last. A command repeats a request to continue long work.
 	last  view.Change
 	spent time.Duration
+	// along has the changes that count together with the one under review.
+	along []view.Change
 	// confirmed means that the operator has accepted all changes of the command.
 	confirmed bool
 }
@@ -115,6 +118,22 @@ func (ad *admin) reviewAll(n int, call func(trial *admin, i int) error) error {
 	return nil
 }
 
+// reviewTogether reviews the changes of some calls as one, and sends none. The command then needs no further review.
+func (ad *admin) reviewTogether(ctx context.Context, calls func(trial *client.Client)) error {
+	var changes []view.Change
+	calls(ad.api.Reviewing(func(_ context.Context, change view.Change) error {
+		changes = append(changes, change)
+		return errors.New("withheld")
+	}))
+	if len(changes) == 0 {
+		return nil
+	}
+	ad.reviewer.along = changes[1:]
+	err := ad.review(ctx, changes[0])
+	ad.reviewer.along, ad.reviewer.confirmed = nil, err == nil
+	return err
+}
+
 func errUnconfirmed() error {
 	return &codedError{
 		code: exitGuard, err: errors.New("nothing was changed: this needs confirmation, and stdin is not a terminal"),
@@ -133,11 +152,15 @@ func (ad *admin) predict(ctx context.Context, change view.Change, required bool)
 		defer cancel()
 		defer func(start time.Time) { ad.reviewer.spent += time.Since(start) }(time.Now())
 	}
-	answers, err := effect.Ask(ctx, ad.api, change)
+	answers, err := effect.Ask(ctx, ad.api, append([]view.Change{change}, ad.reviewer.along...)...)
 	if err != nil {
 		return nil, err
 	}
-	return answers[0].Effects, nil
+	var effects []view.Effect
+	for _, a := range answers {
+		effects = append(effects, a.Effects...)
+	}
+	return effects, nil
 }
 
 func isDryRun(change view.Change) bool {

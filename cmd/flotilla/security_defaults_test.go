@@ -75,3 +75,26 @@ func TestQueueNeedsARuleForItsName(t *testing.T) {
 	n.do(t, "", "acl", "rm", "3", "--yes")
 	n.do(t, "", joins("bob", "copy")...)
 }
+
+func TestWorkersFlagTakesEffectOrChangesNothing(t *testing.T) {
+	n := newFixture(t).start(t, "bootstrap_acl_default: deny")
+	n.do(t, "", "acl", "add", `{deny: all, topics: ["closed/#"]}`, "--yes")
+	n.do(t, "", "acl", "add", `{allow: all, topics: [lv]}`, "--yes")
+	manifestNode{n}.login("m", "wk", "any", "$share/lv/lv")
+	create := func(name, filter string, more ...string) []string {
+		return append([]string{"queue", "create", name, "--filter", filter}, more...)
+	}
+	n.fails(t, exitUsage, "", create("bad", "secret/#", "--workers", "dash", "--order-key", "2")...)
+	n.fails(t, exitNotFound, "", "queue", "set", "nosuch", "--filter", "secret/#", "--workers", "dash")
+	n.fails(t, exitGuard, "dash is denied by the earlier rule", create("c", "closed/a", "--workers", "dash")...)
+	n.fails(t, exitGuard, "get no more messages: 1 (m)", create("lv", "lv")...)
+	n.fails(t, exitGuard, "get no more messages: 1 (m)", create("lv", "lv", "--workers", "dash")...)
+	manifestNode{n}.expect("version: 1\nqueues: [{name: lv, filter: lv}]", "apply -f - --dry-run", exitOK, "get no more messages: 1 (m)")
+	n.fails(t, exitUsage, "", create("lv", "lv", "--workers", "wk", "--order-key", "2")...)
+	if rules := n.do(t, "", "acl", "ls", "-o", "name"); rules != "acl/1\nacl/2\n" {
+		t.Errorf("failed commands have left the rules %q", rules)
+	}
+	n.do(t, "", create("lv", "lv", "--workers", "ann, wk, group:night")...)
+	requireText(t, n.do(t, "", "acl", "ls", "-o", "json"), `"night"`)
+	n.fails(t, exitFailed, "its name, $share/lv/lv", "acl", "test", "--user", "bob", "--action", "subscribe", "--topic", "$share/lv/lv")
+}

@@ -116,10 +116,7 @@ func declareQueue(ctx context.Context, ad *admin) error {
 	if r.err != nil {
 		return r.err
 	}
-	if err := ad.allowWorkers(ctx, ref, stream); err != nil {
-		return err
-	}
-	out, err := ad.api.DeclareQueue(ctx, view.NewQueue{
+	queue := view.NewQueue{
 		Name: ref.Name, Filter: ref.Filter, Partitions: ad.c.Int("partitions"), Strategy: orZero(o.Strategy), Stream: stream, From: from,
 		DeadLetterRejected: o.DeadLetterRejected, RefuseQoS0: o.RefuseQoS0,
 		QueueOptions: view.QueueOptions{
@@ -128,10 +125,16 @@ func declareQueue(ctx context.Context, ad *admin) error {
 			Prefetch: orZero(o.Prefetch), RetryDelayS: orZero(o.RetryDelayS),
 			ExplicitAck: ack == ackExplicit, OrderKey: orderKey, DeadLetterQueue: orZero(o.DeadLetterQueue),
 		},
-	})
-	if err == nil && ad.c.IsSet("workers") { // the queue may be an old one, or the cluster too old to reserve it
-		_, err = ad.api.ChangeQueue(ctx, ref.Name, out.Filter, view.QueueChange{Reserve: true})
 	}
+	var out view.Share
+	reserve := view.QueueChange{Reserve: true}
+	err := ad.withWorkers(ctx, ref, stream, reserve, func() (err error) {
+		out, err = ad.api.DeclareQueue(ctx, queue)
+		if err == nil && ad.c.IsSet("workers") { // the queue may be an old one, or the cluster too old to reserve it
+			_, err = ad.api.ChangeQueue(ctx, ref.Name, out.Filter, reserve)
+		}
+		return err
+	})
 	if err == nil {
 		ad.warnOfOtherFilter(ctx, &out)
 		ad.warnOfMissingDeadLetterQueue(ctx, &out)
@@ -168,10 +171,11 @@ func changeQueue(ctx context.Context, ad *admin) error {
 	if r.err != nil {
 		return r.err
 	}
-	if err := ad.allowWorkers(ctx, ref, ""); err != nil {
+	var out view.Share
+	err := ad.withWorkers(ctx, ref, "", change, func() (err error) {
+		out, err = ad.api.ChangeQueue(ctx, ref.Name, ref.Filter, change)
 		return err
-	}
-	out, err := ad.api.ChangeQueue(ctx, ref.Name, ref.Filter, change)
+	})
 	if err == nil {
 		ad.warnOfMissingDeadLetterQueue(ctx, &out)
 	}
