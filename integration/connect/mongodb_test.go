@@ -211,7 +211,7 @@ func TestMongoDB(t *testing.T) {
 		to(t, "collection: view, document: {n: 1}").check(false, "is a view").store("refused", "1")
 		to(t, "collection: series, document: {at: =time}").check(true, "stored again").store("stored", "1")
 		const keys = "collection: strict, document: {n: 1}"
-		directTarget(t, s.target(s.addr, "appender", keys)).check(true, "find").store("stored collision", "1", "1")
+		directTarget(t, s.target(s.addr, "appender", keys)).check(true, "find").store("stored repeated", "1", "1")
 		directTarget(t, s.target(s.addr, "appender", keys)).store("collision", "1")
 		directTarget(t, s.target(s.addr, "reader", keys)).check(false, "privilege insert").store("refused", "1")
 		directTarget(t, s.target(s.addr, "unknown", keys)).check(false, "Authentication").store("refused", "1")

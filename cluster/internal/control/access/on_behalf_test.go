@@ -42,6 +42,8 @@ type groupLogin struct{ auth.Backend }
 
 func (groupLogin) Run(context.Context, *zap.Logger) {}
 
+func (groupLogin) KeepOldAccess(func() bool) {}
+
 func (groupLogin) Authenticate(context.Context, *session.Credentials) (session.Principal, error) {
 	return session.Principal{Username: "device", Grant: &session.Grant{Groups: []string{"devices"}}}, nil
 }
