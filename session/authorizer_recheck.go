@@ -155,7 +155,7 @@ func (p *permits) beginRecheck() (due map[string]*permit, wanted []authorizer.Qu
 		return nil, nil, false
 	}
 	c.life.startLocked()
-	if p.checking, p.due = true, (time.Time{}); !c.review.taken {
+	if p.checking, p.due = true, (time.Time{}); !c.filtersTaken {
 		p.pruneLocked()
 	}
 	due = map[string]*permit{}

@@ -15,7 +15,8 @@ import (
 type Conn struct {
 	// A large fan-out is limited by cache misses, so the fields that it reads are adjacent, here and in the components.
 	deps         deps
-	localFilters int // guarded by tenantTrie.mu: filters in the trie
+	localFilters int32 // guarded by tenantTrie.mu: filters in the trie
+	filtersTaken bool  // guarded by mu: a goroutine is changing filters
 	params       connParams
 	life         lifecycle
 	report       reporter

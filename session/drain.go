@@ -135,7 +135,7 @@ func (c *Conn) mayMove(m Move) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	subscribes := c.review.taken || c.filters.Len() > 0
+	subscribes := c.filtersTaken || c.filters.Len() > 0
 	return time.Duration(c.srv.now()-p.attachedAt) >= m.MinAge && (m.Clean || p.expiryS != 0 || !subscribes) &&
 		c.sender.awaitedLocked() == 0
 }

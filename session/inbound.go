@@ -199,7 +199,7 @@ func (in *inbound) receive(pid uint16, m *command.Message, done func(Outcome)) {
 func (n *node) fillMessage(m *command.Message, from *connParams, p *mqtt.Publish) {
 	m.Topic, m.Payload, m.Props, m.Content, m.Body.Size = p.Topic, p.Payload, p.Props, p.Content, uint64(p.ContentSize)
 	m.QoS, m.Retain, m.HasExpiry, m.Expiry = p.QoS, p.Retain, p.HasExpiry, p.Expiry
-	m.Publisher, m.Username, m.Epoch, m.Order = from.ident.ClientID, from.ident.Username, from.ref.Epoch, 0
+	m.Publisher, m.Username, m.Epoch, m.Order = from.ident.ClientID, from.ident.Username, from.ref.Epoch, command.Order{}
 	now := n.cfg.Clock().UnixMilli()
 	m.IdleMS = uint16(min(max(now-cmp.Or(m.PublishedAt, now), 0), math.MaxUint16))
 	m.PublishedAt = now

@@ -163,14 +163,14 @@ func (s *Server) borrow(ctx context.Context, ref command.SessionRef) (*Conn, err
 		defer c.mu.Unlock()
 		c.life.broadcastLocked()
 	})()
-	c.life.waitLocked(func() bool { return c.review.taken && !c.life.isClosing() && ctx.Err() == nil })
+	c.life.waitLocked(func() bool { return c.filtersTaken && !c.life.isClosing() && ctx.Err() == nil })
 	switch {
 	case c.life.isClosing():
 		return nil, ErrStale
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	}
-	c.review.taken = true
+	c.filtersTaken = true
 	return c, nil
 }
 

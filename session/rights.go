@@ -134,7 +134,6 @@ func (s *Server) IdentityOf(key command.SessionKey) *Identity {
 // review says how far a connection has been held against the rights. Conn.mu guards it.
 type review struct {
 	passed *enforced // the last rights that allowed the user and all filters
-	taken  bool      // a goroutine is changing Conn.filters
 }
 
 // takeFilters waits until the caller alone may use Conn.filters. That right is not a lock, because it lasts
@@ -142,15 +141,15 @@ type review struct {
 func (c *Conn) takeFilters() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.life.waitLocked(func() bool { return c.review.taken })
-	c.review.taken = true
+	c.life.waitLocked(func() bool { return c.filtersTaken })
+	c.filtersTaken = true
 }
 
 // releaseFilters ends takeFilters, and makes up for a review that found the filters taken.
 func (c *Conn) releaseFilters() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.review.taken = false
+	c.filtersTaken = false
 	c.params.ident.permits.filtersReleasedLocked()
 	c.life.broadcastLocked()
 	c.reviewLocked()
@@ -165,7 +164,7 @@ func (c *Conn) reviewLocked() {
 	case c.params.barredBy(r) != NoBar:
 		c.life.closeLocked(c.params.barredBy(r).cause())
 		return
-	case c.review.taken:
+	case c.filtersTaken:
 		return
 	}
 	var change filterChange
@@ -175,7 +174,7 @@ func (c *Conn) reviewLocked() {
 		}
 	}
 	if c.reviewSuspendedLocked(r, &change); !change.isEmpty() {
-		c.review.taken = true
+		c.filtersTaken = true
 		c.life.startLocked()
 		go c.finishReview(change)
 		return

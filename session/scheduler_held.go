@@ -89,7 +89,7 @@ type heldMessage struct {
 
 // precedes reports whether the message was published before an entry of its source. Messages of the admin API have no Order.
 func (h *heldMessage) precedes(entry *command.Message) bool {
-	if entry.Order != 0 && h.m.Order != 0 {
+	if !entry.Order.IsZero() && !h.m.Order.IsZero() {
 		return entry.Order.After(h.m.Order)
 	}
 	return entry.Version > h.announced && entry.PublishedAt >= h.m.PublishedAt

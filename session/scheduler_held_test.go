@@ -157,6 +157,18 @@ func TestHeldMessageKeepsItsPlaceBetweenTwoEntries_I4(t *testing.T) {
 	}
 }
 
+// A recovery from quorum loss raises the epochs of a shard to the next multiple of 1<<32.
+func TestHeldMessageFollowsAnEntryFromBeforeARecovery_I4(t *testing.T) {
+	withHeldRig(t, func(r *heldRig) {
+		r.commit(ordered(versioned("p", "a", "old", 1), 1000, 1))
+		r.resume()
+		r.push(ordered(versioned("p", "a", "plain", 0), 1<<32+1, 0))
+		r.catchUp()
+		r.sendEntries()
+		r.expect("<old><plain>", 0)
+	})
+}
+
 func TestHeldMessageWithoutAnOrderKeepsItsPlace_I4(t *testing.T) {
 	at := func(ms int64, value string, version uint64) *command.Message {
 		m := versioned("", "a", value, version)

@@ -6,8 +6,8 @@ import (
 
 // Fields of Message: 1 topic, 2 payload, 3 props, 4 bits (QoS, 0x4 retain,
 // 0x8 has expiry, 0x10 identify, 0x20 tell user name, 0x40 job, 0x80 early, 0x100 explicit), 5 expiry,
-// 6 published at, 7 publisher, 8 body, 10 id, 11 user name, 13 version, 14 place, 15 attempt, 16 order.
-// 9 is a WillGrant, and 21 the listener of a will.
+// 6 published at, 7 publisher, 8 body, 10 id, 11 user name, 13 version, 14 place, 15 attempt,
+// 16 and 17 order. 9 is a WillGrant, and 21 the listener of a will.
 const (
 	msgQoS      = 0x3
 	msgRetain   = 0x4
@@ -59,8 +59,11 @@ func (m *Message) Size() int {
 	if !m.ID.IsZero() {
 		n += sizeBytes(len(m.ID))
 	}
-	if m.Order != 0 {
-		n += 1 + sizeUint(uint64(m.Order)) // its tag has two bytes
+	if m.Order.Epoch != 0 {
+		n += 1 + sizeUint(m.Order.Epoch) // a tag from 16 on has two bytes
+	}
+	if m.Order.ViaShard != 0 {
+		n += 1 + sizeUint(m.Order.ViaShard)
 	}
 	if m.KeepUsername {
 		n += sizeBytes(len(m.Username))
@@ -94,7 +97,9 @@ func (m *Message) Append(dst []byte) []byte {
 }
 
 // Append sets the Order of an encoded message.
-func (o Order) Append(message []byte) []byte { return putUint(message, 16, uint64(o)) }
+func (o Order) Append(message []byte) []byte {
+	return putUint(putUint(message, 16, o.Epoch), 17, o.ViaShard)
+}
 
 // AppendVersion sets the Version of an encoded message.
 func AppendVersion(message []byte, version uint64) []byte { return putUint(message, 13, version) }
@@ -161,7 +166,9 @@ func (m *Message) Decode(b []byte) error {
 		case 15:
 			m.Attempt = f.u32()
 		case 16:
-			m.Order = Order(f.uint())
+			m.Order.Epoch = f.uint()
+		case 17:
+			m.Order.ViaShard = f.uint()
 		}
 	}
 	return f.err("message")

@@ -39,7 +39,7 @@ type Message struct {
 	// Version orders the relayed messages of a topic, and is 0 for others. The topic's shard assigns it. It needs
 	// feature level 25, as does Early.
 	Version uint64
-	// Order is the place of a QoS 0 message among those of its publisher, or 0 if that is unknown. It needs feature level 26.
+	// Order is the place of a QoS 0 message among those of its publisher, or zero if unknown. It needs feature level 26.
 	Order Order
 	// LateMS is how long ago another node may have delivered this QoS 0 message. It is not encoded.
 	LateMS uint16

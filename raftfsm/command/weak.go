@@ -1,5 +1,7 @@
 package command
 
+import "math"
+
 // WeakNotice tells a connection which weak entries its queue has gained, so that no plain QoS 0 message passes them. It
 // is no part of a log. The zero value says nothing.
 type WeakNotice struct {
@@ -24,15 +26,21 @@ func (m *Message) Source() uint32 {
 	return h
 }
 
-// Order tells whether a weak entry precedes a QoS 0 message of the same publisher that bypasses the queue.
-type Order uint64
+// Order tells whether a weak entry precedes a QoS 0 message of the same publisher that bypasses the queue. It has the whole
+// epoch, because a recovery from quorum loss resets the lower half.
+type Order struct{ Epoch, ViaShard uint64 }
 
 // NewOrder returns the Order of a message. epoch is that of its connection, and viaShard counts the connection's messages
 // with Message.ViaShard, up to and including this one.
-func NewOrder(epoch, viaShard uint64) Order { return Order(epoch<<32 + viaShard) }
+func NewOrder(epoch, viaShard uint64) Order { return Order{epoch, viaShard} }
 
 // WillOrder returns the Order of a connection's will, which follows all its messages.
-func WillOrder(epoch uint64) Order { return NewOrder(epoch+1, 0) - 1 }
+func WillOrder(epoch uint64) Order { return Order{epoch, math.MaxUint64} }
 
-// After reports whether o is later than other. It allows for epochs that wrap around.
-func (o Order) After(other Order) bool { return int64(o-other) > 0 }
+// IsZero reports whether the place of the message is unknown.
+func (o Order) IsZero() bool { return o == Order{} }
+
+// After reports whether o is later than other.
+func (o Order) After(other Order) bool {
+	return o.Epoch > other.Epoch || o.Epoch == other.Epoch && o.ViaShard > other.ViaShard
+}

@@ -13,6 +13,7 @@ func TestOrderSurvivesTheEncoding(t *testing.T) {
 func TestOrderRisesAcrossConnections_I4(t *testing.T) {
 	for _, epoch := range []uint64{1, 1<<31 - 1, 1<<32 - 1, 1 << 40} {
 		orders := []Order{NewOrder(epoch, 0), NewOrder(epoch, 1), WillOrder(epoch), NewOrder(epoch+1, 0), NewOrder(epoch+1000, 0)}
+		orders = append(orders, NewOrder(epoch+1<<32, 0))
 		for i, a := range orders {
 			for j, b := range orders {
 				if a.After(b) != (i > j) {
