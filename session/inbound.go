@@ -104,7 +104,10 @@ func (in *inbound) resolveAlias(p *mqtt.Publish) bool {
 // isNew returns false after it has handled a PUBLISH that an earlier connection has committed. ok is false if the reader
 // must stop.
 func (in *inbound) isNew(p *mqtt.Publish) (isNew, ok bool) {
-	if in.msg.Fingerprint, in.msg.Follows = 0, 0; p.QoS == 2 && !in.identify(p) {
+	if in.msg.Fingerprint, in.msg.Follows = 0, 0; isLost(p.Content) {
+		return true, true // it cannot be compared, and is never acknowledged
+	}
+	if p.QoS == 2 && !in.identify(p) {
 		return false, false
 	}
 	return !in.confirmResent(p), true
@@ -132,7 +135,7 @@ func (in *inbound) check(p *mqtt.Publish, size int) (valid, ok bool) {
 func (in *inbound) isRetransmission(p *mqtt.Publish) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return p.QoS == 2 && in.ids.Holds(p.PacketID)
+	return p.QoS == 2 && in.ids.Holds(p.PacketID) && !isLost(p.Content)
 }
 
 // publish passes a PUBLISH that has passed check to the cluster. It returns false if the reader must stop.

@@ -22,12 +22,11 @@ func (in *inbound) identify(p *mqtt.Publish) bool {
 		return true
 	}
 	sum, ok := fingerprint(p)
-	refusedLater := !ok && isLost(p.Content) // by the backend, which knows the reason
 	in.msg.Fingerprint = sum
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	switch held := in.ids.Fingerprint(p.PacketID); {
-	case !ok && (held != 0 || !refusedLater): // an acknowledgement and a refusal could both be false
+	case !ok: // an acknowledgement and a refusal could both be false
 		in.endLocked(causeOf(closeBackend, "the payload of a QoS 2 publish could not be read"))
 		return false
 	case held == 0 || held == sum:

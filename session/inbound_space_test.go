@@ -2,6 +2,7 @@ package session_test
 
 import (
 	"bytes"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -260,5 +261,38 @@ func TestReleaseDoesNotTakeAPayloadForPackets(t *testing.T) {
 		if c.ExpectNothing(r.T, time.Second); pings != 1 {
 			r.Errorf("got %d PINGRESP packets for one PINGREQ", pings)
 		}
+	})
+}
+
+type lostSpool struct {
+	memorySpool
+	lost bool
+}
+
+func (s *lostSpool) Lost() bool { return s.lost }
+func (s *lostSpool) ReadAt(p []byte, off int64) (int, error) {
+	if s.lost {
+		return 0, errors.New("lost")
+	}
+	return s.memorySpool.ReadAt(p, off)
+}
+
+// Closing the connection at once would make the client upload the payload again and again.
+func TestResentPayloadWaitsForTemporarySpace(t *testing.T) {
+	var lost atomic.Bool
+	runCfg(t, func(cfg *session.Config) {
+		cfg.Spool = func() (session.Spool, error) { return &lostSpool{lost: lost.Load()}, nil }
+	}, func(r *rig) {
+		c, _ := r.durable(mqtt.V5, "pub")
+		p := pub("full", strings.Repeat("x", 2*command.LargePayload), 2, 7)
+		c.MustSend(t, p)
+		expect[*mqtt.Pubrec](r, c)
+		c.Close()
+		r.fill("full")
+		lost.Store(true)
+		c, _ = r.durable(mqtt.V5, "pub")
+		p.Dup = true
+		c.MustSend(t, p)
+		c.ExpectNothing(r.T, 5*time.Second)
 	})
 }
