@@ -278,8 +278,15 @@ func TestFullInbox(t *testing.T) {
 func TestSysTopics_v5_MQTT_4_7_2_1(t *testing.T) {
 	t.Parallel()
 	c := connect(t, v5)
-	c.subscribe("$SYS/broker/#", 0)
-	if m := c.message(); len(m.Payload) == 0 || !m.Retain {
-		t.Errorf("%s: %q, RETAIN %v", m.Topic, m.Payload, m.Retain)
+	c.put(&mqtt.Subscribe{PacketID: c.nextID(), Filters: []mqtt.SubscribeFilter{{Filter: "$SYS/broker/#"}}})
+	for range 1000 { // a periodic update may precede the SUBACK and the retained values
+		p, err := c.receive()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if m, ok := p.(*mqtt.Publish); ok && m.Retain && len(m.Payload) > 0 {
+			return
+		}
 	}
+	t.Error("no retained value has arrived")
 }
