@@ -1,5 +1,8 @@
-# Sourced by .ci/run: decides which of the slow parts run. A part runs in its turn, and also unless it has passed on
-# this machine with the present content of its files.
+# Sourced by .ci/run: decides which of the slow parts run. A part runs in its turn. It also runs if it has not passed on
+# this machine with the present content of its files, as long as the run has time for it.
+
+# A part starts out of turn only in these first minutes of a run. With an empty cache, all of them would take hours.
+spare_minutes=${FLOTILLA_CHECK_MINUTES:-50}
 
 # All but the first are suites in integration. The last two share their turns with the first two.
 parts=(cross kafka connect clients dashboard examples install migrate docs released failover recovery)
@@ -34,28 +37,40 @@ stamp_of() {
   echo "$cache/passed/$1-${sum%% *}"
 }
 
-# choose_parts [all] fills stamps with the parts that run, and prints the decision for each part.
+# choose_parts [all] sorts the parts into those that must run and those that run if there is time, and prints why.
 declare -A stamps
+required=() optional=()
 choose_parts() {
-  local i part stamp why
+  local i part
   for i in "${!parts[@]}"; do
     part=${parts[i]}
-    stamp=$(stamp_of "$part")
-    if [ "${1:-}" = all ]; then
-      why="all parts were requested"
-    elif ((i % 10 == FLOTILLA_ROTATION % 10)); then
-      why="it has its turn"
-    elif ! [ -e "$stamp" ]; then
-      why="its present code has not passed on this machine"
+    stamps[$part]=$(stamp_of "$part")
+    if [ "${1:-}" = all ] || ((i % 10 == FLOTILLA_ROTATION % 10)); then
+      required+=("$part")
+      echo "included: $part, because it has its turn"
+    elif ! [ -e "${stamps[$part]}" ]; then
+      optional=("$part" "${optional[@]}") # the suites of the broker's own guarantees go first
+      echo "included if there is time: $part, because its present code has not passed on this machine"
     else
       echo "left out: $part, whose present code has passed before; make check-all includes it"
-      continue
     fi
-    echo "included: $part, because $why"
-    stamps[$part]=$stamp
-    rm -f "$stamp" # a part that fails must run again
   done
 }
 
-included() { [ -n "${stamps[$1]:-}" ]; }
-record_pass() { ! included "$1" || { mkdir -p "$cache/passed" && touch "${stamps[$1]}"; }; }
+run_part() {
+  rm -f "${stamps[$1]}" # a part that fails must run again
+  if [ "$1" = cross ]; then step cross env GOGC=400 make cross; else step "$1" .ci/tests test "$1"; fi
+  ! passed "$1" || { mkdir -p "$cache/passed" && touch "${stamps[$1]}"; }
+}
+
+run_parts() {
+  local part
+  for part in "${required[@]}"; do run_part "$part"; done
+  for part in "${optional[@]}"; do
+    if ((SECONDS < 60 * spare_minutes)); then
+      run_part "$part"
+    else
+      echo "left out: $part, because the run has taken $spare_minutes minutes; the next run tries it again" >>"$logs/parts"
+    fi
+  done
+}
