@@ -13,19 +13,20 @@ import (
 )
 
 // BenchmarkBroadcastBacklog queues ten million broadcasts for 1,000 offline sessions, on nodes with a memory budget of
-// 256 MiB. One node is down meanwhile. All then restart, and that node catches up from snapshots. It fails if a node
-// raises memory_high or a queue lacks a message. Only some sessions read their queues, because all of them together
-// hold ten billion messages.
+// 256 MiB. In a cluster, one node is down meanwhile. All then restart, and that node catches up from snapshots. It fails
+// if a node raises memory_high or a queue lacks a message. Only some sessions read their queues, because all of them
+// together hold ten billion messages.
 func BenchmarkBroadcastBacklog(b *testing.B) {
 	harness.FullOnly(b)
 	for b.Loop() {
-		broadcastBacklog(b, harness.EnvInt(b, "FLOTILLA_BROADCAST_MESSAGES", 10_000_000), harness.EnvInt(b, "FLOTILLA_BROADCAST_READERS", 4))
+		broadcastBacklog(b, harness.EnvInt(b, "FLOTILLA_BROADCAST_NODES", 3),
+			harness.EnvInt(b, "FLOTILLA_BROADCAST_MESSAGES", 10_000_000), harness.EnvInt(b, "FLOTILLA_BROADCAST_READERS", 4))
 	}
 }
 
-func broadcastBacklog(b *testing.B, messages, readers int) {
+func broadcastBacklog(b *testing.B, nodes, messages, readers int) {
 	const sessions, patience = 1000, time.Hour
-	c := harness.Start(b, harness.Options{Nodes: 3, Flags: []string{"--set", "limits.memory_high_watermark=256MiB"}})
+	c := harness.Start(b, harness.Options{Nodes: nodes, Flags: []string{"--set", "limits.memory_high_watermark=256MiB"}})
 	defer watchMemoryAlarm(b, c)()
 	name := func(i int) string { return fmt.Sprintf("device-%d", i) }
 	for i := range sessions {
@@ -35,7 +36,10 @@ func broadcastBacklog(b *testing.B, messages, readers int) {
 		}
 		_ = s.Close()
 	}
-	c.Nodes[2].Stop(b)
+	last := c.Nodes[nodes-1]
+	if nodes >= 3 {
+		last.Stop(b)
+	}
 	phase := func(name string, run func()) {
 		start := time.Now()
 		run()
@@ -56,14 +60,14 @@ func broadcastBacklog(b *testing.B, messages, readers int) {
 	})
 	phase("catch-up", func() { c.WaitAgreement(b, patience) })
 	for i := range sessions {
-		if s, err := c.Nodes[2].Session(b.Context(), name(i)); err != nil || s.InboxDepth != int64(messages) {
+		if s, err := last.Session(b.Context(), name(i)); err != nil || s.InboxDepth != int64(messages) {
 			b.Fatalf("%s has %d of %d messages: %v", name(i), s.InboxDepth, messages, err)
 		}
 	}
 	phase("read", func() {
 		counters := make([]device.Counter, min(readers, sessions))
 		for i := range counters {
-			device.Collect(b, c.Nodes[(i+2)%3], name(i), &counters[i])
+			device.Collect(b, c.Nodes[(i+nodes-1)%nodes], name(i), &counters[i])
 		}
 		for i := range counters {
 			counters[i].Expect(b, name(i), messages, patience*time.Duration(len(counters)))
