@@ -68,7 +68,8 @@ func broker(t testing.TB) *cluster.Node {
 	return n
 }
 
-// trio returns the nodes of the shared cluster.
+// trio returns the nodes of the shared cluster. Its tests must not be parallel: under the race detector, the other
+// tests in this process delay the heartbeats until no shard keeps a leader.
 func trio(t testing.TB) []*cluster.Node {
 	t.Helper()
 	if testing.Short() {

@@ -127,7 +127,6 @@ func admitted(t *testing.T, v mqtt.Version, opts ...func(*setup)) *client {
 
 // TestSessionAcrossNodes: on other nodes of a cluster a session is the same.
 func TestSessionAcrossNodes_v311_MQTT_3_1_2_4_MQTT_3_1_4_2(t *testing.T) {
-	t.Parallel()
 	nodes := trio(t)
 	c := admitted(t, v311, on(nodes[0]), durable)
 	topic := own("a")

@@ -235,7 +235,6 @@ func TestTakeover_v5_MQTT_3_1_4_3_MQTT_4_13_2_1(t *testing.T) {
 }
 
 func TestTakeoverAcrossNodes_v5_MQTT_3_1_4_3(t *testing.T) {
-	t.Parallel()
 	nodes := trio(t)
 	old := connect(t, v5, on(nodes[0]), durable)
 	topic := own("a")

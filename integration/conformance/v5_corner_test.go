@@ -119,7 +119,6 @@ func TestWrongAcknowledgements_v5_MQTT_4_3_2_3_MQTT_4_3_3_3(t *testing.T) {
 
 // TestManyConnectionsWithOneClientID: one is left, on whatever node, and it works.
 func TestManyConnectionsWithOneClientID_v5_MQTT_3_1_4_3(t *testing.T) {
-	t.Parallel()
 	nodes := trio(t)
 	id, topic := own("c"), own("a")
 	first := connect(t, v5, as(id), durable, on(nodes[0]))

@@ -91,7 +91,6 @@ func TestPropertiesTravel_v5_MQTT_3_3_2_4_MQTT_3_3_2_15_MQTT_3_3_2_16_MQTT_3_3_2
 }
 
 func TestPropertiesTravelBetweenNodes_v5_MQTT_3_3_2_17(t *testing.T) {
-	t.Parallel()
 	nodes := trio(t)
 	topic := own("p")
 	props := mqtttest.Wire("26 ('k') ('2') 01 01 26 ('k') ('1') 08 ('r') 26 ('a') ('0')")
@@ -215,7 +214,6 @@ func TestOrder_v5_MQTT_4_6_0_5_MQTT_4_6_0_6(t *testing.T) {
 
 // TestOrderAcrossNodes: also through the inbox, with pipelined publishes.
 func TestOrderAcrossNodes_v5_MQTT_4_6_0_5_MQTT_4_6_0_2_MQTT_4_6_0_3(t *testing.T) {
-	t.Parallel()
 	nodes := trio(t)
 	topic := own("a")
 	sub, pub := connect(t, v5, on(nodes[0]), durable), connect(t, v5, on(nodes[1]))

@@ -69,7 +69,6 @@ func TestUnacknowledgedComesAgain_v5_MQTT_4_4_0_1_MQTT_3_3_1_1_MQTT_4_3_2_3_MQTT
 }
 
 func TestUnacknowledgedComesAgainOnAnotherNode_v5_MQTT_4_4_0_1(t *testing.T) {
-	t.Parallel()
 	nodes := trio(t)
 	topic := own("q")
 	c, pub := connect(t, v5, on(nodes[0]), durable), connect(t, v5, on(nodes[1]))
@@ -171,7 +170,6 @@ func TestQoS2Receiver_v5_MQTT_4_3_3_8_MQTT_4_3_3_10_MQTT_4_3_3_11_MQTT_4_3_3_12(
 }
 
 func TestQoS2ReceiverAcrossNodes_v5_MQTT_4_3_3_10(t *testing.T) {
-	t.Parallel()
 	nodes := trio(t)
 	topic := own("q")
 	sub, pub := connect(t, v5, on(nodes[2])), connect(t, v5, on(nodes[0]), durable)

@@ -190,7 +190,6 @@ func TestRetainedReplayIsResumed_v5_MQTT_3_3_1_9_MQTT_4_4_0_1(t *testing.T) {
 }
 
 func TestRetainedAcrossNodes_v5_MQTT_3_3_1_5_MQTT_3_3_1_6(t *testing.T) {
-	t.Parallel()
 	nodes := trio(t)
 	topic := own("r")
 	pub := connect(t, v5, on(nodes[0]))

@@ -277,7 +277,6 @@ func TestShareDoesNotWaitForAbsentMembers(t *testing.T) {
 }
 
 func TestShareAcrossNodes(t *testing.T) {
-	t.Parallel()
 	nodes := trio(t)
 	for qos := byte(0); qos <= 2; qos++ {
 		filter, topic := share("a")

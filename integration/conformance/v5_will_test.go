@@ -195,7 +195,6 @@ func TestWillExpiryCountsFromItsPublication(t *testing.T) {
 }
 
 func TestWillOfANodeAway_v5_MQTT_3_1_2_8(t *testing.T) {
-	t.Parallel()
 	nodes := trio(t)
 	topic := own("w")
 	sub := connect(t, v5, on(nodes[0]))
