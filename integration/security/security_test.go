@@ -35,10 +35,9 @@ func longSecurity() bool { return os.Getenv("FLOTILLA_SECURITY") != "" }
 
 // TestSecurity attacks the cluster port of three nodes with mutual TLS, under traffic: terms, members and
 // state stay as they were, memory is bounded, nobody notices, and each refusal is counted and reported with
-// its reason. F23, I31.
+// its reason. F23, I31. This test and the next are not parallel, because the load of other tests causes elections.
 func TestSecurity(t *testing.T) {
 	harness.Long(t)
-	t.Parallel()
 	f := newFortress(t, true)
 	n4, gone := f.guest()
 	tr := traffic.Start(t, traffic.Endpoints(f.c), harness.Seed(t), smallPlan())
@@ -58,7 +57,6 @@ func TestSecurity(t *testing.T) {
 // is what TLS is for.
 func TestSecurityWithoutTLS(t *testing.T) {
 	harness.Long(t)
-	t.Parallel()
 	f := newFortress(t, false)
 	tr := traffic.Start(t, traffic.Endpoints(f.c), harness.Seed(t), smallPlan())
 	f.assault("another cluster's node", []string{"wrong_cluster", "wrong_node", "unexpected_tls"}, func(t *testing.T) {
