@@ -15,6 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 )
 
 // Options configure a Server. The fields from Node to History are required.
@@ -29,6 +31,8 @@ type Options struct {
 	Tenants TenantAdmin
 	// History serves /history.
 	History Historian
+	// InputMemory is the account in which large requests reserve their memory. Nil: no limit.
+	InputMemory *resource.Pool
 
 	// Version stands in the OpenAPI document.
 	Version string

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/admin"
@@ -130,8 +129,7 @@ func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (
 	})
 	cfg := n.Cfg.Session
 	cfg.Events, cfg.Clock, cfg.Quotas = n.events.SessionEvent, n.Cfg.Clock, n.limits.Quotas
-	cfg.Admission = n.Admission
-	cfg.DeliveryBytes = cmp.Or(cfg.DeliveryBytes, n.Memory.Deliveries())
+	cfg.Admission, cfg.Ledger = n.Admission, n.Ledger
 	if cfg.Redirect == nil {
 		cfg.Redirect = func(m session.Meta) string { return n.Sys.Redirect(m) }
 	}

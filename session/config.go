@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/internal/journal/recording"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 )
 
 // MaxPacket is the highest MaxPacketSize, in bytes: what the protocol can say.
@@ -112,8 +113,8 @@ type Config struct {
 	QueueMessages, QueueBytes int
 	SlowTimeout               time.Duration
 
-	// DeliveryBytes limits the messages that all connections together hold for their clients. Default 0 = no limit.
-	DeliveryBytes int64
+	// Ledger limits the input and the deliveries of all connections together. Default nil: no limits.
+	Ledger *resource.Ledger
 
 	// Spool makes room for a payload that is too large for memory. Default nil: all stay in memory.
 	Spool func() (Spool, error)
@@ -232,9 +233,6 @@ func (c *Config) Validate() error {
 	}
 	if !(c.ClientMessages >= 0) || !(c.ClientBytes >= 0) {
 		bad("client rates are %v messages and %v bytes: they must not be negative", c.ClientMessages, c.ClientBytes)
-	}
-	if c.DeliveryBytes < 0 {
-		bad("delivery_bytes is %d: it must not be negative", c.DeliveryBytes)
 	}
 	if c.MaxConnections < 0 {
 		bad("connections is %d: it must not be negative", c.MaxConnections)

@@ -13,7 +13,7 @@ const consumerChunk = 64 << 10
 // Hold sets the delivery memory that the consumer uses, whatever the limit.
 func (k *Consumer) Hold(bytes int) {
 	if m := &k.conn.srv.memory; m.limited() {
-		m.buffers.Add(bytes - k.held)
+		m.Buffers.Add(bytes - k.held)
 		k.held = bytes
 	}
 }
@@ -36,7 +36,7 @@ func (k *Consumer) Grow(ctx context.Context, bytes int) bool {
 		return true
 	}
 	k.Hold(0) // waiters that hold memory could keep the pool full
-	if !m.buffers.TryAcquire(bytes) && (ctx.Err() != nil || m.buffers.Acquire(ctx, bytes) != nil) {
+	if !m.Buffers.TryAcquire(bytes) && (ctx.Err() != nil || m.Buffers.Acquire(ctx, bytes) != nil) {
 		return false
 	}
 	k.held = bytes
@@ -69,7 +69,7 @@ func (k *Consumer) writeChunk(p []byte) (int, error) {
 	done := make(chan struct{})
 	defer close(done)
 	watch := time.AfterFunc(fullWriteTimeout, func() {
-		for !k.conn.srv.memory.buffers.Full() {
+		for !k.conn.srv.memory.Buffers.Full() {
 			select {
 			case <-done:
 				return

@@ -12,35 +12,34 @@ import (
 // smallPage is the size of a page while memory is scarce. A page of that size never waits for memory.
 const smallPage = 16 << 10
 
-// deliveryMemory divides Config.DeliveryBytes. DESIGN.md describes the rules.
+// deliveryMemory is the ledger's account of deliveries. DESIGN.md describes the rules.
 type deliveryMemory struct {
-	// buffers has the outboxes and the pages that were read for them. While it is full, reserve has those of
-	// clients that acknowledge their messages.
-	buffers, reserve resource.Pool
-	// live has the messages of fan-outs, each once. They cannot be read again, so they never wait for memory.
-	live    resource.Pool
+	*resource.Deliveries
 	holders connWatch
 }
 
-func (m *deliveryMemory) init(bytes int64, reg prometheus.Registerer) {
-	m.buffers.Limit, m.reserve.Limit, m.live.Limit = bytes/8*5, bytes/8, bytes/4
+func (m *deliveryMemory) init(ledger *resource.Ledger, reg prometheus.Registerer) {
+	m.Deliveries = &ledger.Deliveries
 	m.holders.every, m.holders.visit = memoryCheckEvery, (*scheduler).checkMemory
 	if reg == nil {
 		return
 	}
-	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "flotilla_delivery_memory_bytes", Help: "Bytes of the memory budget that hold messages for connected clients.",
-	}, func() float64 { return float64(m.buffers.Used() + m.reserve.Used() + m.live.Used()) }))
-	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "flotilla_deliveries_waiting", Help: "Reads of stored messages that wait because other clients hold the memory for deliveries.",
-	}, func() float64 { return float64(m.buffers.Waiting()) }))
+	gauge := func(name, help string, value func() int64) {
+		reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
+	}
+	gauge("flotilla_delivery_memory_bytes", "Bytes of the memory budget that hold messages for connected clients.", m.Used)
+	gauge("flotilla_deliveries_waiting", "Reads of stored messages that wait because other clients hold the memory for deliveries.", m.Buffers.Waiting)
+	gauge("flotilla_input_memory_bytes", "Bytes of the memory budget that are reserved for large packets and requests in progress.", ledger.Input.Used)
+	gauge("flotilla_input_memory_limit_bytes", "Reserved input at which further large packets and requests wait. 0 means no limit.",
+		func() int64 { return ledger.Input.Limit })
+	gauge("flotilla_input_waiting", "Large packets and requests that wait because others hold the memory for input.", ledger.Input.Waiting)
 }
 
-func (m *deliveryMemory) limited() bool { return m.buffers.Limit > 0 }
+func (m *deliveryMemory) limited() bool { return m.Buffers.Limit > 0 }
 
 // scarce reports whether connections must keep their buffers small.
 func (m *deliveryMemory) scarce() bool {
-	return m.buffers.Used() > m.buffers.Limit/2 || m.live.Used() > m.live.Limit/2
+	return m.Buffers.Used() > m.Buffers.Limit/2 || m.Live.Used() > m.Live.Limit/2
 }
 
 // sharedBytes is memory that several connections refer to. It counts once, for as long as any of them does.
@@ -57,13 +56,13 @@ type sharedMessage struct {
 
 func (m *deliveryMemory) retain(s *sharedBytes) {
 	if m.limited() && s.refs.Add(1) == 1 {
-		m.live.Add(s.size)
+		m.Live.Add(s.size)
 	}
 }
 
 func (m *deliveryMemory) release(s *sharedBytes) {
 	if m.limited() && s.refs.Add(-1) == 0 {
-		m.live.Add(-s.size)
+		m.Live.Add(-s.size)
 	}
 }
 
@@ -100,7 +99,7 @@ func (a *account) charge(pool *resource.Pool, bytes int) {
 
 func (w *writer) accountLocked() *account {
 	if w.account == nil {
-		w.account = &account{pool: &w.memory.buffers, movedAt: w.now()}
+		w.account = &account{pool: &w.memory.Buffers, movedAt: w.now()}
 	}
 	return w.account
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/session/sessiontest"
@@ -21,7 +22,7 @@ const deliveryBytes, crowd, largeMessages = 1 << 20, 60, 3
 func runBudget(t *testing.T, fn func(*rig, *streamRig)) {
 	runStream(t, func(r *rig, b *streamRig) {
 		cfg := session.DefaultConfig()
-		cfg.DeliveryBytes, b.metrics = deliveryBytes, prometheus.NewRegistry()
+		cfg.Ledger, b.metrics = resource.NewLedger(0, deliveryBytes, 0), prometheus.NewRegistry()
 		b.Server = session.NewServer(cfg, b.Backend(), nil, b.metrics)
 		fn(r, b)
 		if err := b.Server.Stop(r.Context()); err != nil {
@@ -185,7 +186,7 @@ func TestMemoryOfCleanSessionsIsBounded(t *testing.T) {
 func TestWaitForAdmissionIsNotIdleness(t *testing.T) {
 	runStream(t, func(r *rig, b *streamRig) {
 		cfg := session.DefaultConfig()
-		cfg.DeliveryBytes, cfg.Admission, b.metrics = deliveryBytes, admission.New(), prometheus.NewRegistry()
+		cfg.Ledger, cfg.Admission, b.metrics = resource.NewLedger(0, deliveryBytes, 0), admission.New(), prometheus.NewRegistry()
 		b.Server = session.NewServer(cfg, b.Backend(), nil, b.metrics)
 		defer func() { _ = b.Server.Stop(r.Context()); time.Sleep(time.Second) }()
 		c := b.DialPipe(mqtt.V5, 1<<20)

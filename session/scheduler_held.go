@@ -147,7 +147,7 @@ func (sc *scheduler) holdLocked(o *outgoing) (rejected dropReason) {
 	if sc.withheld(sc.rights.Load(), o.Topic) {
 		return dropDenied
 	}
-	if len(q.list) >= sc.cfg.QueueMessages || q.bytes >= sc.cfg.QueueBytes || sc.memory.limited() && sc.memory.live.Full() {
+	if len(q.list) >= sc.cfg.QueueMessages || q.bytes >= sc.cfg.QueueBytes || sc.memory.limited() && sc.memory.Live.Full() {
 		return dropQoS0Slow
 	}
 	if q.topics == nil {

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/internal/lib/authorizer"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session/internal/keepalive"
 	"github.com/flotilla-mqtt/flotilla/session/internal/stats"
@@ -64,7 +65,10 @@ func (n *node) init(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Regist
 	n.cfg, n.be, n.ev, n.m, n.start = cfg, b, newEvents(lg), newMetrics(reg), time.Now()
 	n.pacer.init()
 	n.slow.every, n.slow.visit = slowCheckEvery, (*scheduler).checkBacklog
-	n.memory.init(cfg.DeliveryBytes, reg)
+	if cfg.Ledger == nil {
+		n.cfg.Ledger = resource.NewLedger(0, 0, 0)
+	}
+	n.memory.init(n.cfg.Ledger, reg)
 	_, all := cfg.Authorizer.(AllowAll)
 	n.rights.Store(&enforced{Rights: configured{cfg.Authorizer}, allowsAll: all})
 	n.answerBase = randomToken()

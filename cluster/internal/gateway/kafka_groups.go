@@ -41,6 +41,7 @@ func (gw *Gateway) NewKafkaServer() *kafka.Server {
 	return kafka.NewServer(kafka.Config{
 		Sessions: gw.server, Streams: gw.streams, Payloads: gw.payloads, Groups: kafkaGroups{gw}, Admission: gw.Admission,
 		ClusterID: func() string { return gw.groups.View().ClusterID }, Logger: gw.Log, Registerer: gw.Cfg.Registerer,
+		InputMemory: &gw.Ledger.Input,
 	})
 }
 

@@ -31,6 +31,8 @@ type Node struct {
 	Admission *admission.Controller
 	// Memory sizes the caches and buffers. It is nil without a memory limit, and its methods accept that.
 	Memory *resource.Budget
+	// Ledger counts the memory that clients cause. It is never nil.
+	Ledger *resource.Ledger
 	// AlarmRegistry holds the active alarms.
 	AlarmRegistry *alarm.Registry
 
@@ -50,6 +52,7 @@ type Node struct {
 func New(id string, cfg Config, lg *zap.Logger, fail func(error)) *Node {
 	l := &Node{NodeID: id, Cfg: cfg, Log: lg, fail: fail, Admission: admission.New()}
 	l.Memory = resource.NewBudget(cfg.Limits.MemoryHigh)
+	l.Ledger = l.Memory.NewLedger()
 	l.AlarmRegistry = alarm.New(id, l.Now, func() *zap.Logger { return l.Log })
 	l.Ctx, l.cancel = context.WithCancelCause(context.Background())
 	return l

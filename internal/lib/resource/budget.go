@@ -70,22 +70,14 @@ func (b *Budget) Lane(shards int) int { return b.part(16*int64(max(shards, 1)), 
 // Merger returns the bytes of batches that may wait on the leader of one shard.
 func (b *Budget) Merger() int { return b.perReplica(16, 2*mib, 64*mib) }
 
-// Deliveries returns the bytes that all connections may hold for their clients, or 0 if there is no limit.
-func (b *Budget) Deliveries() int64 {
+// NewLedger returns an empty Ledger with the limits of this budget. Input gets an eighth and deliveries a third. Stored
+// state gets half of the first GiB and three quarters of the rest, because the caches stop growing.
+func (b *Budget) NewLedger() *Ledger {
 	if b == nil {
-		return 0
-	}
-	return max(b.total/3, 16*mib)
-}
-
-// StoredState returns the bytes that persistent sessions, subscriptions and retained topics may take, or 0 if there is
-// no limit. That is half of the first GiB and three quarters of the rest, because the caches stop growing.
-func (b *Budget) StoredState() int64 {
-	if b == nil {
-		return 0
+		return NewLedger(0, 0, 0)
 	}
 	first := min(b.total, 1024*mib)
-	return max(first/2+(b.total-first)/4*3, mib)
+	return NewLedger(max(b.total/8, 4*mib), max(b.total/3, 16*mib), max(first/2+(b.total-first)/4*3, mib))
 }
 
 func (b *Budget) cache(divisor int64, least, most int) int {

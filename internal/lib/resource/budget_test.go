@@ -12,7 +12,7 @@ func TestBudgetHoldsWhateverTheNumberOfShards(t *testing.T) {
 		for _, shards := range []int{1, 8, 32, 64} {
 			b := NewBudget(total)
 			b.SetReplicas(shards + 1)
-			sum := int64(shards*(b.MessageCache()+b.LogCache()+b.WriteBack()+b.Lane(shards))+10*b.MemTable()) + b.Deliveries()
+			sum := int64(shards*(b.MessageCache()+b.LogCache()+b.WriteBack()+b.Lane(shards))+10*b.MemTable()) + b.NewLedger().Deliveries.Buffers.Limit/5*8
 			if sum > total/100*85 {
 				t.Errorf("%d shards use %d of %d bytes", shards, sum, total)
 			}
@@ -61,7 +61,7 @@ func TestPoolServesBothEndsOfItsQueue(t *testing.T) {
 
 func TestStoredStateLimit(t *testing.T) {
 	for total, want := range map[int64]int64{0: 0, 400 * mib: 200 * mib, 1024 * mib: 512 * mib, 5120 * mib: 3584 * mib} {
-		if got := NewBudget(total).StoredState(); got != want {
+		if got := NewBudget(total).NewLedger().Stored.Limit; got != want {
 			t.Errorf("a budget of %d gives %d, want %d", total, got, want)
 		}
 	}

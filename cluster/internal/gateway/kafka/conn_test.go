@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/session"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -174,7 +175,7 @@ func FuzzRequests(f *testing.F) {
 	}
 	f.Add(frame(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"}), frame(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00a\x00pw")}))
 	f.Fuzz(func(t *testing.T, first, second []byte) {
-		run(t, func(cfg *session.Config) { cfg.DeliveryBytes = 1 << 20 }, func(r *rig) {
+		run(t, func(cfg *session.Config) { cfg.Ledger = resource.NewLedger(0, 1<<20, 0) }, func(r *rig) {
 			r.publish(0, "a", "b")
 			c := r.dial()
 			go func() { _, _ = io.Copy(io.Discard, c) }()

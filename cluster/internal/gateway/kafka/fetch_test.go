@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -237,7 +238,7 @@ func TestWithheldMessageIsNeitherSentNorSkipped(t *testing.T) {
 func TestStalledConsumersStayWithinTheDeliveryMemory(t *testing.T) {
 	const budget = 8 << 20
 	for _, size := range []int{1000, 600_000} {
-		run(t, func(cfg *session.Config) { cfg.DeliveryBytes = budget }, func(r *rig) {
+		run(t, func(cfg *session.Config) { cfg.Ledger = resource.NewLedger(0, budget, 0) }, func(r *rig) {
 			for range 1 + 2<<20/size {
 				r.publish(0, strings.Repeat("a", size))
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -285,7 +286,7 @@ func TestUsersOfATenantShareOneAccount(t *testing.T) {
 
 func TestUnreadDescriptionsStayWithinTheDeliveryMemory(t *testing.T) {
 	const budget = 16 << 20
-	run(t, func(cfg *session.Config) { cfg.DeliveryBytes = budget }, func(r *rig) {
+	run(t, func(cfg *session.Config) { cfg.Ledger = resource.NewLedger(0, budget, 0) }, func(r *rig) {
 		m, describe := &consumer{client: r.login("ann")}, &kmsg.DescribeGroupsRequest{}
 		for i := range 10 {
 			req := m.joinRequest()

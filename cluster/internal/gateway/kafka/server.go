@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -35,6 +36,8 @@ type Config struct {
 	Groups   Groups
 	// Admission may be nil.
 	Admission *admission.Controller
+	// InputMemory is the account in which large requests reserve their memory. Nil means no limit.
+	InputMemory *resource.Pool
 	// ClusterID is what clients are told as the ID of the cluster.
 	ClusterID func() string
 	Logger    *zap.Logger

@@ -64,7 +64,7 @@ func New(peers *ask.Peers, groups *group.Set, routes *route.Table, reader *retai
 ) *Guard {
 	l := &Guard{
 		Node: groups.Node, peers: peers, groups: groups, routes: routes, reader: reader, fullDisks: fullDisks{},
-		countDropped: countDropped, met: newLimitMetrics(groups.Cfg.Registerer), open: make(chan struct{}), Quotas: quota.New(groups.Node, groups),
+		countDropped: countDropped, met: newLimitMetrics(groups.Cfg.Registerer, &groups.Ledger.Stored), open: make(chan struct{}), Quotas: quota.New(groups.Node, groups),
 	}
 	close(l.open)
 	l.temporary = func() int64 { return 0 }

@@ -60,12 +60,11 @@ func (l *Guard) watchStored() {
 }
 
 func (l *Guard) checkStored() {
-	s, limit, used := &l.stored, l.Memory.StoredState(), l.routes.Table.Footprint()
+	s, limit, used := &l.stored, l.Ledger.Stored.Limit, l.routes.Table.Footprint()
 	for _, r := range l.groups.Replicas() {
 		used += r.State.Footprint() + int64(r.State.Stats().Routes)*dumpedRouteBytes
 	}
-	l.met.stored.Set(float64(used))
-	l.met.storedLimit.Set(float64(limit))
+	l.Ledger.Stored.Set(used)
 	if limit == 0 {
 		l.followStored(fitness.StoredFits)
 		return
