@@ -12,7 +12,7 @@ type declared struct {
 	command.QueueOptions
 	dead       *deadLetters
 	duplicates uint64
-	restEnd    int64       // when the next retry delay ends, or 0
+	restEnd    int64       // when the next retry delay ends that is not on the shelf, or 0
 	index      *topicIndex // see share.topics
 	keys       *keyOrder   // nil without an order key
 	// pausedByOperator means that no job is assigned.
@@ -163,8 +163,11 @@ func (sh *share) undeclare(s *Shard) {
 	}
 	if sh.present > 0 && sh.declared.ExplicitAck { // the partition goes on as a plain shared subscription
 		sh.restartAssignment(s, command.QueueOptions{})
+	} else if sh.present > 0 {
+		sh.returnShelved(s)
 	}
 	sh.declared.keys.deleteLinks(s, sh.sid)
+	sh.declared.shelf.delete(s)
 	sh.declared = nil
 	for _, m := range sh.members {
 		m.proven = false

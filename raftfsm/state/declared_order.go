@@ -38,7 +38,7 @@ func (sh *share) topics(s *Shard) *topicIndex {
 		if msg == nil {
 			break // the shard has failed
 		}
-		if t := q.index.add(num, msg); q.resting.contains(num) {
+		if t := q.index.add(num, msg); sh.rests(s, num) {
 			t.resting.add(num)
 		}
 		s.msgs.release(msg)

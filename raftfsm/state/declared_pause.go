@@ -16,6 +16,9 @@ func (s *Shard) controlQueue(c *command.Queue) (n uint64, _ command.ResultCode) 
 				n++
 			}
 		}
+		if f := q.shelf; f != nil {
+			n, f.round, f.wakeAt = n+f.count, f.round+1, 0
+		}
 		sh.endDelays(s)
 		sh.schedule(s)
 		return n, command.OK

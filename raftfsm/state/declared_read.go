@@ -19,9 +19,9 @@ func (q *declared) view() *DeclaredView {
 	}
 	v := &DeclaredView{
 		Options: q.QueueOptions, DeadLetters: q.dead.box.count, DeadLetterBytes: q.dead.box.bytes, Duplicates: q.duplicates,
-		Rejected: q.rejected, SentQoS0: q.sentQoS0, Retrying: q.restingCount - q.blocked.size(), Paused: q.pausedByOperator,
+		Rejected: q.rejected, SentQoS0: q.sentQoS0, Retrying: q.restingCount - q.blocked.size() + q.shelf.size(), Paused: q.pausedByOperator,
 	}
-	v.BlockingKey, v.Blocked = q.keys.longestLine()
+	v.BlockingKey, v.Blocked = q.keys.longestLine(q.shelf)
 	return v
 }
 
@@ -95,11 +95,19 @@ func (s *Shard) ReadQueue(ref QueueRef, from uint64, maxMsgs, maxBytes int) (Que
 	if q == nil || q.base() != before {
 		return QueuePage{}, ErrReloaded
 	}
-	out := QueuePage{Share: s.findShare(ref.Tenant, ref.Key).view(s), More: page.More, Inbox: before.sid, End: before.box.next}
+	sh := s.findShare(ref.Tenant, ref.Key)
+	out := QueuePage{Share: sh.view(s), More: page.More, Inbox: before.sid, End: before.box.next}
 	for i := range page.Deliveries {
 		d := &page.Deliveries[i]
-		e := QueueEntry{Seq: d.Seq, Msg: d.Msg, ExpiresAt: d.ExpiresAt}
-		out.Entries = append(out.Entries, q.annotate(e, d.SubIDs))
+		e := q.annotate(QueueEntry{Seq: d.Seq, Msg: d.Msg, ExpiresAt: d.ExpiresAt}, d.SubIDs)
+		if !ref.Dead && sh.declared != nil && sh.declared.shelf != nil && e.Seq < sh.cursor {
+			job, _, err := sh.declared.shelf.job(s, e.Seq)
+			if err != nil {
+				return QueuePage{}, err
+			}
+			e.Failures += job.attempts
+		}
+		out.Entries = append(out.Entries, e)
 	}
 	return out, nil
 }

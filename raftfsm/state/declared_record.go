@@ -67,7 +67,7 @@ func (r *recordReader) watch(b *inbox) {
 
 // isEmpty reports whether a record can omit the jobs. Only jobs with retries are deferred or run alone.
 func (q *jobs) isEmpty() bool {
-	return len(q.retries) == 0 && q.restingCount == 0 && q.aloneSince == 0 && q.rejected == 0 && q.sentQoS0 == 0
+	return len(q.retries) == 0 && q.restingCount == 0 && q.shelf == nil && q.aloneSince == 0 && q.rejected == 0 && q.sentQoS0 == 0
 }
 
 func (q *jobs) append(dst []byte) []byte {

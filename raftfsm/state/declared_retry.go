@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// maxRestingJobs bounds a partition's record. With so many resting jobs, it assigns no new one.
+	// maxRestingJobs bounds a partition's record. With so many resting jobs in memory, it assigns no new one.
 	maxRestingJobs = 10_000
 	// maxDoublings limits the growth of the retry delay.
 	maxDoublings = 6
@@ -30,6 +30,7 @@ type jobs struct {
 	alone        rangeSet // it is their turn
 	aloneSince   int64    // when the latest turn began
 	aloneAfter   int64    // when the next may have its turn during a backlog
+	shelf        *shelf   // nil while it would be empty
 
 	rejected, sentQoS0 uint64
 }
@@ -63,12 +64,22 @@ func (q *jobs) retryOf(num uint64) *retry {
 	return &q.retries[at]
 }
 
+func (q *jobs) dropRetry(num uint64) {
+	if at, ok := q.findRetry(num); ok {
+		q.retries = slices.Delete(q.retries, at, at+1)
+	}
+}
+
+// failedAttempts does not know the jobs on the shelf.
 func (q *declared) failedAttempts(num uint64) uint32 {
 	return q.history(num).attempts + q.failures[num]
 }
 
-// rests reports whether a job is resting. q may be nil.
-func (q *declared) rests(num uint64) bool { return q != nil && q.resting.contains(num) }
+// rests reports whether a job is resting, in memory or on the shelf.
+func (sh *share) rests(s *Shard, num uint64) bool {
+	_, shelved := sh.findShelved(s, num)
+	return shelved || sh.declared != nil && sh.declared.resting.contains(num)
+}
 
 // failAttempt counts an attempt, and reports whether it was the last. Otherwise it sets the job's delay. A job that has
 // only been lost together with others has not had its last attempt, whatever the limit, unless answers are explicit.
@@ -92,14 +103,17 @@ func (sh *share) delayReturned(s *Shard, num uint64) {
 	q := sh.declared
 	sh.endAlone(s, num)
 	if due := q.history(num).due; due != 0 {
-		sh.rest(s, num)
-		q.restEnd = earliest(q.restEnd, due)
-		sh.schedule(s)
+		if sh.rest(s, num); s.settings.FeatureLevel >= levelShelvedJobs {
+			sh.shelve(s, num)
+		} else {
+			q.restEnd = earliest(q.restEnd, due)
+			sh.schedule(s)
+		}
 	}
 	sh.unblockTopic(s, sh.topics(s).of(num))
 }
 
-// endDelays makes the jobs assignable whose delays have ended.
+// endDelays makes the jobs assignable whose delays have ended, apart from those on the shelf.
 func (sh *share) endDelays(s *Shard) {
 	q := sh.declared
 	q.restEnd = 0
@@ -148,16 +162,14 @@ func (sh *share) wakeJob(s *Shard, num uint64) {
 	sh.back.add(num)
 }
 
-// forgetJob must precede the removal of a message from the queue.
+// forgetJob must precede the removal of a message from the queue. The job must not be on the shelf.
 func (sh *share) forgetJob(s *Shard, num uint64) {
 	q := sh.declared
 	if q == nil {
 		return
 	}
 	q.forget(num)
-	if at, ok := q.findRetry(num); ok {
-		q.retries = slices.Delete(q.retries, at, at+1)
-	}
+	q.dropRetry(num)
 	sh.endAlone(s, num)
 	sh.stopResting(s, num)
 	sh.leaveLine(s, num)
@@ -240,6 +252,8 @@ func (q *declared) runsAlone(m *member) bool {
 func (sh *share) assignJobs(s *Shard, most *int) {
 	q := sh.declared
 	sh.upgradeFailures(s)
+	sh.shelveDelayed(s)
+	sh.wakeShelved(s)
 	if sh.parked > 0 { // the sticky member may change, even if no more can be parked
 		sh.markDirty(s)
 	}

@@ -64,6 +64,13 @@ func (s *Shard) Verify() (index uint64, digest [16]byte, err error) {
 		b.sum, b.count, b.bytes, b.received = have.sum, have.count, have.bytes, have.received
 		fresh.queues.markDirty(q)
 	}
+	for sh := range fresh.shares.all {
+		if q := sh.declared; q != nil && q.shelf != nil {
+			if q.shelf.sum, err = q.shelf.scan(s.store, func(byte, []byte) {}); err != nil {
+				return 0, digest, err
+			}
+		}
+	}
 	return fresh.applied, fresh.digest(), nil
 }
 

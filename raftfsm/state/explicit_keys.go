@@ -19,7 +19,7 @@ const (
 
 // keyOrder lets each key of a queue have one job in flight. Every job below the share's cursor is in the line of its
 // key. Only the first job of a line, its head, can be assigned or rest. The others are a linked list in the store, so
-// memory grows with the number of lines and not with their length.
+// memory grows with the number of lines and not with their length. The line of a head on the shelf is there too.
 type keyOrder struct {
 	levels command.KeyLevels
 	byHash map[uint64]*keyLine // keys with the same hash share a line
@@ -85,7 +85,7 @@ func (sh *share) lineUp(s *Shard) {
 
 func (sh *share) hasJobsToLineUp() bool {
 	k := sh.keyOrder()
-	return k != nil && sh.box.count > uint64(len(k.byHead))+k.behind &&
+	return k != nil && sh.box.count > uint64(len(k.byHead))+k.behind+sh.declared.shelf.size() &&
 		len(k.turns) < maxKeyTurns && sh.declared.restingCount < maxRestingJobs
 }
 
@@ -94,13 +94,14 @@ func (sh *share) joinLine(s *Shard, num uint64, key []byte) {
 	if planted("key-jobs-do-not-wait") {
 		hash = num
 	}
-	l := k.byHash[hash]
+	l := sh.findLine(s, hash)
 	if l == nil {
 		l = &keyLine{hash: hash, head: num}
 		k.byHash[hash], k.byHead[num] = l, l
 		k.giveTurn(l)
 		return
 	}
+	was := *l
 	if l.count == 0 {
 		l.first, l.label = num, strings.ToValidUTF8(string(key[:min(len(key), maxKeyLabel)]), "")
 	} else {
@@ -112,6 +113,21 @@ func (sh *share) joinLine(s *Shard, num uint64, key []byte) {
 	l.last = num
 	l.count++
 	k.behind++
+	sh.saveLine(s, &was, l)
+}
+
+// findLine returns the line of a key, or nil. saveLine must follow a change.
+func (sh *share) findLine(s *Shard, hash uint64) *keyLine {
+	if l := sh.declared.keys.byHash[hash]; l != nil {
+		return l
+	}
+	return sh.declared.shelf.line(s, hash)
+}
+
+func (sh *share) saveLine(s *Shard, was, l *keyLine) {
+	if q := sh.declared; q.keys.byHash[l.hash] == nil {
+		q.shelf.replaceLine(s, was, l)
+	}
 }
 
 // leaveLine precedes the removal of a job from the queue. The next job of its key becomes the head.
@@ -140,11 +156,13 @@ func (sh *share) leaveLine(s *Shard, num uint64) {
 // unlink removes a job that is behind the head of its line.
 func (sh *share) unlink(s *Shard, num uint64) {
 	k, link := sh.declared.keys, s.readLink(sh.sid, num)
-	l := k.byHash[link.hash]
-	switch {
-	case s.fatal != nil || l == nil:
+	l := sh.findLine(s, link.hash)
+	if s.fatal != nil || l == nil {
 		s.fail(errLinkCorrupt(sh.sid, num))
 		return
+	}
+	was := *l
+	switch {
 	case l.count == 1:
 		l.first, l.last = 0, 0
 	case num == l.first:
@@ -160,6 +178,7 @@ func (sh *share) unlink(s *Shard, num uint64) {
 	s.deleteLink(sh.sid, num)
 	l.count--
 	k.behind--
+	sh.saveLine(s, &was, l)
 }
 
 func (k *keyOrder) giveTurn(l *keyLine) {
@@ -212,11 +231,12 @@ func (sh *share) oldestInLine() uint64 {
 	return oldest
 }
 
-// longestLine returns the key with the most jobs behind its head, and their number. k may be nil.
-func (k *keyOrder) longestLine() (key string, jobs uint64) {
+// longestLine returns the key with the most jobs behind its head, and their number. k and f may be nil.
+func (k *keyOrder) longestLine(f *shelf) (key string, jobs uint64) {
 	if k == nil {
 		return "", 0
 	}
+	key, jobs = f.longestLine()
 	for _, l := range k.byHead {
 		if l.count > jobs || l.count == jobs && l.label < key {
 			key, jobs = l.label, l.count
@@ -232,9 +252,7 @@ func (k *keyOrder) append(dst []byte) []byte {
 	}
 	dst = putUvarint(dst, uint64(len(k.byHead)))
 	for _, head := range slices.Sorted(maps.Keys(k.byHead)) {
-		l := k.byHead[head]
-		dst = putUvarint(putUvarint(putUvarint(dst, head), l.hash), l.count)
-		dst = putBlob(putUvarint(putUvarint(dst, l.first), l.last), l.label)
+		dst = k.byHead[head].append(dst)
 	}
 	dst = putUvarint(dst, uint64(len(k.turns)))
 	for _, head := range k.turns {
@@ -243,13 +261,22 @@ func (k *keyOrder) append(dst []byte) []byte {
 	return dst
 }
 
+func (l *keyLine) append(dst []byte) []byte {
+	dst = putUvarint(putUvarint(putUvarint(dst, l.head), l.hash), l.count)
+	return putBlob(putUvarint(putUvarint(dst, l.first), l.last), l.label)
+}
+
+func (r *recordReader) keyLine() *keyLine {
+	return &keyLine{head: r.uint(), hash: r.uint(), count: r.uint(), first: r.uint(), last: r.uint(), label: r.string()}
+}
+
 func (r *recordReader) keyOrder(orderKey string) *keyOrder {
 	k := newKeyOrder(orderKey)
 	if k == nil {
 		return nil
 	}
 	for n := r.uint(); n > 0 && len(r.b) > 0 && !r.bad; n-- {
-		l := &keyLine{head: r.uint(), hash: r.uint(), count: r.uint(), first: r.uint(), last: r.uint(), label: r.string()}
+		l := r.keyLine()
 		k.byHash[l.hash], k.byHead[l.head] = l, l
 		k.behind += l.count
 	}

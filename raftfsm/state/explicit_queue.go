@@ -18,6 +18,7 @@ func (sh *share) restartAssignment(s *Shard, o command.QueueOptions) {
 		sh.dropMember(m)
 	}
 	q.keys.deleteLinks(s, sh.sid)
+	q.shelf.delete(s)
 	sh.cursor, sh.box.dropFrom, sh.back, sh.skipped = 1, 0, nil, skipped{}
 	q.jobs, q.index, q.restEnd, q.keys = jobs{}, nil, 0, newKeyOrder(o.OrderKey)
 }
@@ -25,7 +26,8 @@ func (sh *share) restartAssignment(s *Shard, o command.QueueOptions) {
 // assignExplicit is assignBehind for a queue with explicit answers.
 func (sh *share) assignExplicit(s *Shard, most *int) {
 	q := sh.declared
-	for s.fatal == nil {
+	for sh.shelveDelayed(s); s.fatal == nil; {
+		sh.wakeShelved(s)
 		if sh.lineUp(s); len(sh.ready) == 0 {
 			return
 		}

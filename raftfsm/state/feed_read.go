@@ -76,7 +76,7 @@ func (s *Shard) FeedDemand(ref QueueRef) (FeedDemand, bool) {
 	b := sh.box
 	d := FeedDemand{
 		FeedView: *sh.feedView(), Filter: sh.route.filter,
-		Waiting: b.count - min(b.count, sh.assigned+sh.parked+sh.declared.restingCount),
+		Waiting: b.count - min(b.count, sh.assigned+sh.parked+sh.declared.restingCount+sh.declared.shelf.size()),
 		Expires: sh.options().DeadLetterExpired, Dropping: sh.feed.dropBelow != 0,
 	}
 	if sh.skipped.low != 0 { // skipped messages are not counted, but they are all below the cursor

@@ -62,10 +62,11 @@ type member struct {
 
 // isAssigned reports whether a member has a message that is in the queue.
 func (sh *share) isAssigned(num uint64) bool {
-	if num >= sh.cursor || sh.back.contains(num) || sh.declared.rests(num) || sh.keyOrder().waits(num) {
+	q := sh.declared
+	if num >= sh.cursor || sh.back.contains(num) || q != nil && q.resting.contains(num) || sh.keyOrder().waits(num) {
 		return false
 	}
-	if sh.skipped.low != 0 {
+	if sh.skipped.low != 0 || q != nil && q.shelf != nil {
 		return slices.ContainsFunc(sh.members, func(m *member) bool { return m.assigned.contains(num) })
 	}
 	return sh.parked == 0 || !slices.ContainsFunc(sh.members, func(m *member) bool { return m.parked.contains(num) })
@@ -183,6 +184,7 @@ func (sh *share) forget(s *Shard) {
 	if sh.declared != nil {
 		sh.declared.dead.forget(s)
 		sh.declared.keys.deleteLinks(s, sh.sid)
+		sh.declared.shelf.delete(s)
 	}
 	s.dropped.SessionEnded += sh.box.count - sh.assigned
 	sh.deleteWithRoute(s)
@@ -447,6 +449,7 @@ func (sh *share) requeue(s *Shard, num uint64) {
 // dropWaiting takes a message out of the queue that no member has.
 func (sh *share) dropWaiting(s *Shard, num uint64) {
 	sh.back.remove(num)
+	sh.unshelve(s, num)
 	sh.forgetJob(s, num)
 	if sh.parked > 0 {
 		for _, m := range sh.members {

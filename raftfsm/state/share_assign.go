@@ -117,6 +117,7 @@ func (sh *share) assignWaiting(s *Shard, most *int) {
 		sh.assignParked(s)
 	}
 	for len(sh.ready) > 0 && s.fatal == nil {
+		sh.wakeShelved(s)
 		sh.offerSkipped(s)
 		num, ok := sh.nextAssignable(s)
 		if !ok {
@@ -270,7 +271,7 @@ func (sh *share) nextAssignable(s *Shard) (uint64, bool) {
 	if num, ok := sh.firstReturned(); ok {
 		return num, true
 	}
-	if b.count == sh.assigned+sh.parked || sh.declared != nil && sh.declared.restingCount >= maxRestingJobs {
+	if b.count == sh.assigned+sh.parked || sh.holdsTooManyJobs(s) {
 		return 0, false
 	}
 	return sh.front(s, sh.cursor)
@@ -285,7 +286,7 @@ func (sh *share) longestWaiting(s *Shard) (num uint64, ok bool) {
 	if q := sh.declared; q != nil && len(q.resting) > 0 && (!ok || q.resting[0].From < num) {
 		num, ok = q.resting[0].From, true
 	}
-	if oldest := sh.oldestInLine(); oldest != noSeq && (!ok || oldest < num) {
+	if oldest := min(sh.oldestInLine(), sh.oldestShelved(s)); oldest != noSeq && (!ok || oldest < num) {
 		num, ok = oldest, true
 	}
 	if sh.parked > 0 {

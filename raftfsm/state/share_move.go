@@ -50,6 +50,7 @@ func (sh *share) expireWaiting(s *Shard, num uint64) int {
 // deadLetter moves a message that no member has to the dead letters, or to the dead-letter queue.
 func (sh *share) deadLetter(s *Shard, num uint64, note command.DeadLetter) (extraItems int) {
 	q := sh.declared
+	sh.unshelve(s, num)
 	sh.witnessEntry(s, FateDeadLetter, num)
 	if planted("dead-letter-lost") {
 		return s.moveWaiting(sh, num, func(*message) { s.ledger.completed++ })

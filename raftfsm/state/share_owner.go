@@ -26,7 +26,7 @@ func (sh *share) label() string { return "share " + sh.key.ClientID }
 
 func (sh *share) deadline() int64 {
 	if q := sh.declared; q != nil {
-		return earliest(q.restEnd, sh.idsDue(q.DedupWindowS))
+		return earliest(earliest(q.restEnd, q.shelf.deadline()), sh.idsDue(q.DedupWindowS))
 	}
 	return sh.deleteAt
 }
@@ -43,6 +43,9 @@ func (sh *share) onDeadline(s *Shard, t *tick) {
 		sh.endRest(s)
 	default:
 		sh.endDelays(s)
+	}
+	if s.reached(q.shelf.deadline()) {
+		sh.checkShelf(s)
 	}
 }
 

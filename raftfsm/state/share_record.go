@@ -19,6 +19,7 @@ const (
 	shareJobs     = 1 << 8 // declared.jobs follows the retests, and declared.keys follows that
 	sharePaused   = 1 << 10
 	shareAwaits   = 1 << 11 // awaitedUntil follows the number of partitions; from format 18
+	shareShelf    = 1 << 12 // declared.shelf follows declared.keys; from format 18
 )
 
 func (sh *share) recordBits() (bits uint64) {
@@ -35,6 +36,9 @@ func (sh *share) recordBits() (bits uint64) {
 		}
 		if !sh.declared.isEmpty() {
 			bits |= shareJobs
+		}
+		if sh.declared.shelf != nil {
+			bits |= shareShelf
 		}
 		if sh.declared.pausedByOperator {
 			bits |= sharePaused
@@ -97,6 +101,9 @@ func (sh *share) appendLogical(dst []byte) []byte {
 		dst = sh.declared.append(dst)
 	}
 	dst = sh.keyOrder().append(dst)
+	if bits&shareShelf != 0 {
+		dst = sh.declared.shelf.append(dst)
+	}
 	if bits&shareSkipped != 0 {
 		for _, f := range sh.skipped.fields() {
 			dst = putUvarint(dst, *f)
@@ -146,6 +153,9 @@ func (s *Shard) loadShare(k, v []byte) error {
 			sh.declared.jobs = r.jobs()
 		}
 		sh.declared.keys, sh.declared.pausedByOperator = r.keyOrder(sh.declared.OrderKey), bits&sharePaused != 0
+		if bits&shareShelf != 0 {
+			r.shelf(sh.declared)
+		}
 	}
 	if bits&shareSkipped != 0 {
 		for _, f := range sh.skipped.fields() {

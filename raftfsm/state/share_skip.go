@@ -106,7 +106,7 @@ func (sh *share) nextSkipped(s *Shard, from uint64) (num uint64, ok bool) {
 	}
 	listed := func(m *member) bool { return m.assigned.contains(num) || m.parked.contains(num) }
 	num = s.queues.next(&sh.queue, max(from, k.low))
-	for num < sh.cursor && (sh.back.contains(num) || sh.declared.rests(num) || slices.ContainsFunc(sh.members, listed)) {
+	for num < sh.cursor && (sh.back.contains(num) || sh.rests(s, num) || slices.ContainsFunc(sh.members, listed)) {
 		num = s.queues.next(&sh.queue, num+1)
 	}
 	if ok = num < sh.cursor; from <= k.low {

@@ -37,6 +37,7 @@ type storage struct {
 	sum        sum
 	ops        storeOps
 	newLinks   map[linkID]keyLink // those that ops writes
+	pending    pendingRecords
 	dirtyBytes int64
 	deleted    atomic.Uint64 // see Shard.DeletedBytes
 	fatal      error         // only fail sets it

@@ -23,6 +23,7 @@ const (
 	keyStream   = 's' // tenant 0 key: a partition of a stream or of the delayed messages
 	keyDedup    = 'd' // sid number: an ID that is remembered for deduplication
 	keyLinked   = 'l' // sid seq: a job that waits behind another of its key
+	keyShelf    = 'r' // id and more: the jobs of a partition that wait for a retry; from format 18
 	keySub      = 'U' // sid filter
 	keyTopics   = 'K' // sid: those of an MQTT-SN session
 	keyInbound  = 'Q' // sid packet-id: a QoS 2 message that awaits its PUBREL
@@ -87,6 +88,7 @@ var recordTypes = []recordType{
 	{keySwept, "swept inbox", inBackup, (*Shard).loadSwept},
 	{keyEntry, "queue entry", inBackup, nil},
 	{keyLinked, "link of a job", inBackup, nil},
+	{keyShelf, "waiting retry", inBackup, nil},
 	{keyExpiry, "expiry index", inBackup, nil},
 	{keyMessage, "message", inBackup, nil},
 	{keyCount, "reference count", inBackup, nil},

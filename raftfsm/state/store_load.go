@@ -157,7 +157,7 @@ func (s *Shard) resetRecords() {
 	s.msgs = newMessageStore(&s.storage, &s.lastMsg)
 	s.queues = newQueueStore(&s.msgs)
 	s.retained = retainedStore{storage: &s.storage, msgs: &s.msgs, authors: newAuthors(), authorLimits: s.retained.authorLimits}
-	s.skipWork = skipWork{}
+	s.skipWork, s.pending = skipWork{}, pendingRecords{}
 	s.logs = newBroadcasts(s.store)
 	s.timers, s.sum, s.ops, s.newLinks = timers[byDeadline]{}, sum{}, storeOps{}, nil
 	s.durables, s.subscriptions, s.inboundCount, s.sleepers = 0, 0, 0, 0

@@ -20,7 +20,7 @@ func CheckStored(id uint32, st Store) (index uint64, damage []string, err error)
 		return 0, nil, err
 	}
 	c := &storedCheck{s: s, messages: map[uint64]storedMessage{}}
-	for _, step := range []func() error{c.readMessages, c.checkInboxes, c.checkLogs, c.checkRetained, c.checkBodies, c.checkLines} {
+	for _, step := range []func() error{c.readMessages, c.checkInboxes, c.checkLogs, c.checkRetained, c.checkBodies, c.checkJobs} {
 		if err := step(); err != nil {
 			return s.applied, c.damage, err
 		}
@@ -109,29 +109,50 @@ func (c *storedCheck) checkRetained() error {
 	return nil
 }
 
-// checkLines follows the links of the jobs that wait for their key.
-func (c *storedCheck) checkLines() error {
+// checkJobs checks the shelves, and the lines of the jobs that wait for their key.
+func (c *storedCheck) checkJobs() error {
 	for sh := range c.s.shares.all {
-		k := sh.keyOrder()
-		if k == nil {
-			continue
-		}
-		for _, head := range slices.Sorted(maps.Keys(k.byHead)) {
-			l := k.byHead[head]
-			for num, left := l.first, l.count; left > 0; left-- {
-				link := c.s.readLink(sh.sid, num)
-				if c.s.fatal != nil {
-					return c.s.fatal
-				}
-				if link.hash != l.hash || left == 1 && num != l.last {
-					c.fault("job %d of %s is not in the line of its key", num, sh.label())
-					break
-				}
-				num = link.next
+		if k := sh.keyOrder(); k != nil {
+			for _, head := range slices.Sorted(maps.Keys(k.byHead)) {
+				c.checkLine(sh, k.byHead[head])
 			}
 		}
+		if sh.declared == nil || sh.declared.shelf == nil {
+			continue
+		}
+		var lines []*keyLine
+		have, err := sh.declared.shelf.scan(c.s.store, func(kind byte, v []byte) {
+			if r := (recordReader{b: v}); kind == shelfLine {
+				lines = append(lines, r.keyLine())
+			}
+		})
+		if err != nil {
+			return fmt.Errorf("waiting retries of %s: %w", sh.label(), err)
+		}
+		if have != sh.declared.shelf.sum {
+			c.fault("the waiting retries of %s do not match its record", sh.label())
+			continue
+		}
+		for _, l := range lines {
+			c.checkLine(sh, l)
+		}
 	}
-	return nil
+	return c.s.fatal
+}
+
+// checkLine follows the links of a line.
+func (c *storedCheck) checkLine(sh *share, l *keyLine) {
+	for num, left := l.first, l.count; left > 0; left-- {
+		link := c.s.readLink(sh.sid, num)
+		if c.s.fatal != nil {
+			return
+		}
+		if link.hash != l.hash || left == 1 && num != l.last {
+			c.fault("job %d of %s is not in the line of its key", num, sh.label())
+			return
+		}
+		num = link.next
+	}
 }
 
 // checkBodies reads all payloads that lie in parts.

@@ -187,7 +187,7 @@ func (s *Shard) finishWriteBack(w *writer) {
 	s.changed = false
 	s.dirtyBytes, s.logBytes = 0, 0
 	s.ops.reset()
-	s.newLinks = nil
+	s.newLinks, s.pending = nil, pendingRecords{}
 	s.msgs.cleanBodies()
 	s.cleanCache()
 	s.logs.set.Written()
