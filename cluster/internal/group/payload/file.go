@@ -66,7 +66,17 @@ func discarded(m *command.Message) bool {
 
 // LacksSpace reports whether the payload of a message was discarded, and would be again even if there were no other files.
 func (pc *Carrier) LacksSpace(m *command.Message) bool {
-	return discarded(m) && int64(m.Body.Size) > pc.spool.budget()
+	return discarded(m) && (int64(m.Body.Size) > pc.spool.budget() || !m.Content.(*file).writable())
+}
+
+// writable reports whether the last byte of a discarded payload can be written now.
+func (f *file) writable() bool {
+	err := f.spool.open(f.path, true, func(h vfs.File) error {
+		_, err := h.WriteAt([]byte{0}, max(0, f.size-1))
+		return err
+	})
+	f.spool.wrote(f.record, 0, err) // this deletes the file again
+	return err == nil
 }
 
 // Lost implements session.Evictable.

@@ -27,6 +27,14 @@ type testDisk struct {
 	open, most atomic.Int32
 	evictions  atomic.Int32
 	readTime   time.Duration
+	readOnly   atomic.Bool
+}
+
+func (d *testDisk) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+	if d.readOnly.Load() {
+		return nil, errors.New("permission denied")
+	}
+	return d.FS.OpenReadWrite(name, c, opts...)
 }
 
 func (d *testDisk) used() (total int64) {
@@ -114,6 +122,23 @@ func TestPayloadWithoutSpaceIsDiscarded(t *testing.T) {
 		uploading.sending.Add(1)
 		if f := receive(s, mib); !f.Lost() || time.Since(began) != spaceWait || !readable(uploading) {
 			t.Errorf("beside a file in use: lost %v after %v; the other is lost: %v", f.Lost(), time.Since(began), uploading.Lost())
+		}
+	})
+}
+
+// A publish that does not wait ends its connection, and its client uploads the payload again.
+func TestPayloadWaitsWhileItsFileCannotBeWritten(t *testing.T) {
+	withSpool(t, 4*mib, func(t *testing.T, s *spool, d *testDisk) {
+		d.readOnly.Store(true)
+		pc, m := &Carrier{spool: s}, &command.Message{Content: receive(s, mib), Body: command.Body{Size: mib}}
+		if !pc.LacksSpace(m) {
+			t.Error("the publish does not wait while writes fail")
+		}
+		if d.readOnly.Store(false); pc.LacksSpace(m) {
+			t.Error("the publish still waits although writes succeed")
+		}
+		if left := d.used(); left != 0 {
+			t.Errorf("the check has left %d bytes", left)
 		}
 	})
 }
