@@ -227,6 +227,25 @@ func TestApplyDisablesUsersBeforeItDropsTheirDenyRules(t *testing.T) {
 	n.expect(next, "apply -f - --prune", 0, "changes: 0")
 }
 
+// A declaration reserves the queue, so its members need their new rule first.
+func TestApplyKeepsTheMembersOfANewQueue(t *testing.T) {
+	n := startManifestNode(newFixture(t))
+	const access = "users: [{name: ann, password_env: ANN}]\nacl: {default: deny, rules: [{allow: all, users: [ann], topics: [jobs%s]}]}\n"
+	n.expect(fmt.Sprintf(access, ""), "apply -f - --yes", 0)
+	n.login("worker", "ann", "horse", "$share/work/jobs")
+	api := n.client("")
+	check := func() int {
+		if !orPanic(api.TestRules(t.Context(), "ann", "worker", "subscribe", "$share/work/jobs")).Allowed {
+			t.Error("the member is denied between two steps")
+		}
+		return 0
+	}
+	out, code := n.applyThrough(fmt.Sprintf(access, ", $share/work/jobs")+"queues: [{name: work, filter: jobs}]", check)
+	if check(); code != exitOK || !strings.Contains(out, "create queue/work") {
+		t.Errorf("exit code %d:\n%s", code, out)
+	}
+}
+
 // The cluster answers a change of settings with 503 while a shard lacks the stored value.
 func TestRepeatedApplyFailsWhileAShardLacksASetting_I57(t *testing.T) {
 	n := startManifestNode(newFixture(t))

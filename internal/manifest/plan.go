@@ -71,6 +71,9 @@ func NewPlan(ctx context.Context, api *client.Client, m *Manifest, o Options) (*
 		t.planOptions()
 		t.planStorage(ctx) // first, so that the messages of newly allowed publishers are stored
 		t.planAccess(ctx)
+		for _, plan := range t.afterAccess {
+			plan()
+		}
 		t.planResume()
 		if err := cmp.Or(t.read.err, ctx.Err()); err != nil {
 			return nil, fmt.Errorf("tenant %s: %w", t.name, err)
@@ -149,6 +152,8 @@ type tenantPlanner struct {
 	limits map[string]uint64 // after planOptions
 	// knownRules is the revision up to which the run knows the ACL.
 	knownRules uint64
+	// afterAccess adds the steps that must follow those of planAccess.
+	afterAccess []func()
 }
 
 func (p *planner) forTenant(name string, want *tenant) *tenantPlanner {

@@ -96,11 +96,15 @@ func (t *tenantPlanner) planQueues(shares map[string]*queue, streams map[string]
 		if n := cmp.Or(q.Partitions, int(t.number("share.partitions"))); q.Prefetch != 0 && int(q.Prefetch) < n {
 			t.failf(q.at, "the prefetch is divided among the queue's partitions, so it must be at least %d", n)
 		}
-		if have != nil && have.share.Declared != nil {
-			t.updateQueue(have, q)
-		} else {
+		switch {
+		case have == nil:
 			createdAt[q.Name] = q.at
 			t.createQueue(q, streams[q.Stream])
+		case have.share.Declared == nil: // the declaration reserves it, so its members need their new rules first
+			createdAt[q.Name] = q.at
+			t.afterAccess = append(t.afterAccess, func() { t.createQueue(q, streams[q.Stream]) })
+		default:
+			t.updateQueue(have, q)
 		}
 	}
 	for _, id := range sortedKeys(shares) {
