@@ -164,6 +164,10 @@ func (s *Shard) applyRestoreChunk(c *command.RestoreChunk) command.ResultCode {
 	return command.OK
 }
 
+// restoreEpochStep exceeds the connections that a shard can get while the other shards are captured. Their messages can
+// have the epochs of those connections in command.Order.
+const restoreEpochStep = 1 << 32
+
 // loadRestored makes state of the records, and ends what was true in the cluster that they come from: every
 // connection. Records that do not fit together change nothing: all replicas find that alike.
 func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
@@ -182,7 +186,9 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 	saved := s.settings
 	s.applied, s.check, s.settings = own.applied, own.check, own.settings
 	pause, jump := s.restoreClock(c, own.clock)
-	s.lastEpoch = max(own.lastEpoch, s.lastEpoch)
+	if s.lastEpoch = max(own.lastEpoch, s.lastEpoch); saved.FeatureLevel >= levelWeakEntries {
+		s.lastEpoch += restoreEpochStep
+	}
 	if c.KeepOrigin { // gateways and the leader's pump remember what this shard has originated before: no number comes again
 		s.lastOrigin = max(own.lastOrigin, s.lastOrigin)
 	}

@@ -34,3 +34,23 @@ func TestRestoreOfOlderLogs_I20(t *testing.T) {
 		}
 	}
 }
+
+// Shards are captured at different moments, so another one can have a message of a connection that this one has not seen.
+func TestRestoredEpochsFollowThoseOfALaterCapture_I4(t *testing.T) {
+	src := newRig(t, state.Options{})
+	src.connect("c")
+	src.writeBack()
+	b := backupOf(t, src.s, src.st)
+	var queued command.Order
+	for range 3 {
+		queued = command.NewOrder(src.connect("c").Epoch, 1)
+	}
+	r := newRig(t, state.Options{})
+	b.stage(r, 10)
+	r.writeBack()
+	r.one(command.OK, b.load())
+	r.one(command.OK, step(command.RestoreOpen))
+	if next := command.NewOrder(r.connect("c").Epoch, 0); !next.After(queued) {
+		t.Errorf("a new message has the order %v, and would pass an older one with %v", next, queued)
+	}
+}

@@ -322,6 +322,9 @@ func (m *model) sever(now int64) {
 	was := m.clock
 	m.begin(now)
 	m.lost, m.authors, m.replaced = map[string]uint64{}, map[command.SessionKey]mAuthor{}, nil
+	if m.set.FeatureLevel >= 26 {
+		m.epoch += 1 << 32
+	}
 	for _, s := range m.byAge() {
 		m.epoch++
 		s.epoch = m.epoch
