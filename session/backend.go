@@ -353,6 +353,8 @@ type Delivery struct {
 	State  DeliveryState
 	// Dup reports whether the entry may have been sent before.
 	Dup bool
+	// Withheld marks an expired entry that has lost Dup, because a connection may have passed over it instead of sending it.
+	Withheld bool
 	// Weak marks a relayed QoS 0 message that may give way to a later one of its publisher and topic.
 	Weak bool
 	// ExpiresAt is in unix ms of the group's clock, 0 for never.

@@ -133,6 +133,29 @@ func TestQoS2DoesNotTakeThePacketIDOfASuspendedMessage_I17(t *testing.T) {
 	})
 }
 
+// A client that gets no PUBREL keeps the packet ID, and discards a later message with that ID as a duplicate.
+func TestExpiredSuspendedMessageFreesItsPacketID_I2(t *testing.T) {
+	run(t, func(r *rig) {
+		c := r.resumeForever(false)
+		c.Subscribe(r.T, 2, "no")
+		r.cl.Publish(command.Message{Topic: []byte("no"), Payload: []byte("x"), QoS: 2, HasExpiry: true, Expiry: 5})
+		id := c.ExpectPublish(r.T, "no", "x").PacketID
+		r.changeRights(fewer{prefix: "no"})
+		c.Close() // the PUBREC is lost
+		time.Sleep(time.Minute)
+		r.changeRights(fewer{})
+		c = r.resumeForever(true)
+		if got := expect[*mqtt.Pubrel](r, c).PacketID; got != id {
+			r.Fatalf("got a PUBREL for %d, want %d", got, id)
+		}
+		c.MustSend(r.T, &mqtt.Pubcomp{PacketID: id})
+		c.ExpectNothing(r.T, time.Second)
+		if s, _ := r.cl.Session("c"); len(s.Inbox) > 0 {
+			r.Errorf("the session still has the entries %v", s.Inbox)
+		}
+	})
+}
+
 func TestSuspensionLapsesAfterADay_I10(t *testing.T) {
 	for _, connected := range []bool{true, false} {
 		run(t, func(r *rig) {

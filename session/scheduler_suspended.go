@@ -148,6 +148,17 @@ func (sc *scheduler) passOverLocked(d *Delivery, floor uint64) (kept, waits bool
 	return false, sc.matchesSuspendedLocked(d) && (sc.subscribing || !sc.reviewedLocked(rights, false))
 }
 
+// releaseWithheldLocked drops an expired QoS 2 entry whose packet ID the client may hold, and sends its PUBREL. The PUBCOMP
+// finishes the entry. It returns false if the entry must wait.
+func (sc *scheduler) releaseWithheldLocked(o *outgoing, why dropReason) bool {
+	if sc.sender.win.Free() == 0 || sc.sender.resendPubrelLocked(o.entry.Seq) {
+		return false
+	}
+	sc.report.enteredLocked()
+	sc.report.finishedLocked(o, why)
+	return true
+}
+
 // raiseFloor runs on the pump when it has no packet ID for the next entry. Kept entries hold the floor of the inbox down
 // although they use no ID, so it reads where the first other entry is. It reports whether the floor has risen.
 func (sc *scheduler) raiseFloor() bool {

@@ -330,7 +330,7 @@ func (f *fetch) finish() (Page, error) {
 			return Page{}, fmt.Errorf("fetch entry %d: %w", it.seq, err)
 		}
 		if d.Dup && it.expiresAt != 0 && it.expiresAt <= f.clock && f.mayBeWithheld(d) {
-			d.Dup = false // it may never have been sent, and must then not be sent late
+			d.Dup, d.Withheld = false, true // it may never have been sent, and must then not be sent late
 		}
 	}
 	return p, nil

@@ -25,6 +25,8 @@ type Delivery struct {
 	State  DeliveryState
 	// Dup says that the entry may have been sent on an earlier connection.
 	Dup bool
+	// Withheld marks an expired entry that has lost Dup, because a connection may have passed over it instead of sending it.
+	Withheld bool
 	// Weak marks a relayed QoS 0 message that may give way to a later one of its publisher and topic.
 	Weak bool
 	// ExpiresAt is a message time in unix ms, 0 for never.

@@ -81,7 +81,7 @@ func TestSuspensionLetsOtherSubscriptionsFinishQoS2_I2(t *testing.T) {
 	r.one(command.OK, pub("b", "2", 2, expiry(5)))
 	r.one(command.OK, disc(c, command.DisconnectLost, 2))
 	r.later(5000)
-	if got := r.fetch(r.connect("c")); len(got) != 2 || got[0].Dup || !got[1].Dup {
+	if got := r.fetch(r.connect("c")); len(got) != 2 || got[0].Dup || !got[0].Withheld || !got[1].Dup || got[1].Withheld {
 		t.Errorf("only the message that was sent must count as a repetition: %v", shows(got))
 	}
 }

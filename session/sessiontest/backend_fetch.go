@@ -67,6 +67,8 @@ func (n *Node) Fetch(ctx context.Context, ref command.SessionRef, cursor uint64,
 			Dup: e.seq <= s.dupTo, ExpiresAt: e.expiresAt}
 		if e.received {
 			d.State = session.Received
+		} else if d.Dup && e.expiresAt != 0 && e.expiresAt <= p.Now && s.mayWithhold(e) {
+			d.Dup, d.Withheld = false, true
 		}
 		p.Deliveries = append(p.Deliveries, d)
 		p.Next = e.seq + 1

@@ -3,9 +3,11 @@ package sessiontest
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/router"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -32,6 +34,7 @@ func (n *Node) ChangeSuspension(ctx context.Context, ref command.SessionRef, ste
 		}
 		if step == command.Suspend {
 			sub.SuspendedAt = cmp.Or(sub.SuspendedAt, time.Now().UnixMilli())
+			s.withheld = append(s.withheld, f)
 			n.cl.giveBack(s, f, func(e *entry) bool { return !e.received })
 		} else {
 			sub.SuspendedAt = 0
@@ -40,4 +43,9 @@ func (n *Node) ChangeSuspension(ctx context.Context, ref command.SessionRef, ste
 	}
 	wakes = n.cl.assign()
 	return subs, nil
+}
+
+// mayWithhold reports whether an entry matches a filter that has ever been suspended.
+func (s *state) mayWithhold(e *entry) bool {
+	return e.share == "" && slices.ContainsFunc(s.withheld, func(f string) bool { return router.Matches(f, e.msg.Topic) })
 }

@@ -121,7 +121,8 @@ type state struct {
 	will       *command.Will
 	willTimer  *time.Timer
 	endTimer   *time.Timer
-	device     *device // nil unless the last CONNECT was one of MQTT-SN
+	device     *device  // nil unless the last CONNECT was one of MQTT-SN
+	withheld   []string // the filters that have been suspended
 }
 
 type entry struct {

@@ -106,7 +106,7 @@ func (gw *Gateway) toPage(ref command.SessionRef, p *state.Page) (session.Page, 
 	for i := range p.Deliveries {
 		d := &p.Deliveries[i]
 		out.Deliveries[i] = session.Delivery{
-			Seq: d.Seq, Msg: d.Msg, QoS: d.QoS, Retain: d.Retain, SubIDs: d.SubIDs,
+			Seq: d.Seq, Msg: d.Msg, QoS: d.QoS, Retain: d.Retain, SubIDs: d.SubIDs, Withheld: d.Withheld,
 			State: session.DeliveryState(d.State), Dup: d.Dup, Weak: d.Weak, ExpiresAt: d.ExpiresAt, Shared: d.Shared, Share: d.Share,
 		}
 	}
@@ -183,6 +183,7 @@ const (
 	deliveryShared
 	deliveryShareName // the name follows the message
 	deliveryWeak
+	deliveryWithheld
 )
 
 func appendPage(b []byte, p *state.Page) []byte {
@@ -203,6 +204,9 @@ func appendPage(b []byte, p *state.Page) []byte {
 		}
 		if d.Weak {
 			flags |= deliveryWeak
+		}
+		if d.Withheld {
+			flags |= deliveryWithheld
 		}
 		if d.Shared {
 			flags |= deliveryShared
@@ -263,7 +267,7 @@ func (gw *Gateway) decodeFetched(shard uint32, ref command.SessionRef, cursor ui
 		if flags&deliveryReceived != 0 {
 			it.State = session.Received
 		}
-		it.Weak, it.ExpiresAt = flags&deliveryWeak != 0, int64(d.Uint())
+		it.Weak, it.Withheld, it.ExpiresAt = flags&deliveryWeak != 0, flags&deliveryWithheld != 0, int64(d.Uint())
 		for range d.Count() {
 			it.SubIDs = append(it.SubIDs, uint32(d.Uint()))
 		}
