@@ -49,7 +49,7 @@ func exchanging(h http.Handler) http.Handler {
 	})
 }
 
-// begunBody is the body of a request. Whoever finds it too large stops reading; the connection would be reset
+// begunBody is the body of a request. A restore that refuses its upload stops reading; the connection would be reset
 // then, and a client that is still sending would hear of that instead of the answer. So the rest is read,
 // within bounds.
 type begunBody struct {

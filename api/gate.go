@@ -17,6 +17,9 @@ import (
 // the rest of one before it goes on, and has no limit of its own for that.
 const refusedBody = time.Second
 
+// refusedRest is how long the rest of a refused body may take if its sender is authorized.
+const refusedRest = 5 * time.Second
+
 // route sends a request to its handler after the gate: who asks, whether he
 // may, and what happens beside the handler when something is changed.
 func (s *Server) route(w http.ResponseWriter, r *http.Request) {
@@ -67,7 +70,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 		s.change(w, r, row, &c, h)
 		return
 	}
-	s.mux.ServeHTTP(w, r)
+	s.withBody(w, r, row, func(w http.ResponseWriter, r *http.Request, _ []byte) { s.mux.ServeHTTP(w, r) })
 }
 
 // keyNeededForHost is the answer to a request without a key that reached a loopback address under a host
@@ -140,11 +143,13 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request, row accessRow, c
 		s.refuse(rec, r, p)
 		return
 	}
-	if key := r.Header.Get(headerIdempotency); key != "" && r.Method == http.MethodPost {
-		s.once(rec, r, c, key)
-		return
-	}
-	s.matched(rec, r)
+	s.withBody(rec, r, row, func(w http.ResponseWriter, r *http.Request, body []byte) {
+		if key := idempotencyKeyOf(r); key != "" {
+			s.once(w, r, c, key, body)
+			return
+		}
+		s.matched(w, r)
+	})
 }
 
 // matched serves a request if the object is as its caller has seen it.

@@ -26,25 +26,28 @@ const (
 	idempotencySum  = 32 << 20 // bytes of all answers that are kept; the oldest go first
 )
 
+// idempotencyKeyOf returns the key of a request, or "" if it has none or its method takes none.
+func idempotencyKeyOf(r *http.Request) string {
+	if r.Method != http.MethodPost {
+		return ""
+	}
+	return r.Header.Get(headerIdempotency)
+}
+
 // once carries a request out once per Idempotency-Key: who sends it again within
 // an hour gets the first answer. It is known on this node alone, and not after a
 // restart: a client that goes to another node must know what it does. It is carried
 // out to its end though the caller is gone, who then finds the answer when he comes
 // back. Refusals are not kept: nothing was done, and what was full may have room the
 // next time. Answers from 500 are not either, since nobody knows what was done.
-func (s *Server) once(w http.ResponseWriter, r *http.Request, c *caller, key string) {
+func (s *Server) once(w http.ResponseWriter, r *http.Request, c *caller, key string, body []byte) {
 	if len(key) > idempotencyKey {
 		s.writeProblem(w, r, newProblem(422, codeOf(422), "an Idempotency-Key must not exceed 255 bytes"))
 		return
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
-	if err != nil {
-		s.writeProblem(w, r, newProblem(413, codeOf(413), "a request with an Idempotency-Key must not exceed 24 MiB"))
-		return
-	}
-	r.Body = io.NopCloser(bytes.NewReader(body))
 	id := onceID{actor: c.Actor + c.Tenant, key: key}
-	request := sha256.Sum256(append([]byte(r.Method+" "+r.URL.RequestURI()+"\n"), body...))
+	content := sha256.Sum256(body)
+	request := sha256.Sum256(append([]byte(r.Method+" "+r.URL.RequestURI()+"\n"), content[:]...))
 	e, first := s.answers.begin(id, request)
 	switch {
 	case e.request != request:

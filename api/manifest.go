@@ -64,6 +64,7 @@ func (s *Server) applyManifest(ctx context.Context, in *bodyInput[view.ApplyRequ
 		if err != nil {
 			return err
 		}
+		shrinkReservation(ctx, yamlCopies/jsonCopies) // the run can take minutes
 		plan, err := manifest.NewPlan(ctx, api, m, manifest.Options{Tenant: tenant, Prune: req.Prune, DryRun: req.DryRun})
 		if err != nil {
 			return err

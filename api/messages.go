@@ -1,11 +1,9 @@
 package api
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"reflect"
@@ -30,9 +28,20 @@ func (in *messageInput) Resolve(hc huma.Context) []error {
 	return nil
 }
 
-// messageBody is a message, or a list of them. huma knows only that it is JSON: of a choice it would say no
-// more than that neither fits.
-type messageBody struct{ json.RawMessage }
+// messageBody is a message, or a list of them. Its route states the schema.
+type messageBody struct {
+	messages []view.Message
+	list     bool
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (b *messageBody) UnmarshalJSON(raw []byte) error {
+	if b.list = raw[0] == '['; b.list {
+		return json.Unmarshal(raw, &b.messages)
+	}
+	b.messages = make([]view.Message, 1)
+	return b.messages[0].UnmarshalJSON(raw)
+}
 
 // Schema implements huma.SchemaProvider.
 func (messageBody) Schema(huma.Registry) *huma.Schema { return &huma.Schema{} }
@@ -71,48 +80,13 @@ func (s *Server) messageRoutes(a huma.API) {
 	list.PrecomputeMessages()
 	answer(s, a, op, func(ctx context.Context, in *messageInput) (publishedBody, error) {
 		ctx = in.trace.Attach(ctx)
-		raw := bytes.TrimSpace(in.Body.RawMessage)
-		if !bytes.HasPrefix(raw, []byte("[")) {
-			messages, err := decodeValid[view.Message](types, one, raw)
-			if err != nil {
-				return publishedBody{}, err
-			}
-			out, err := s.publish(ctx, []view.Message{messages})[0]()
-			return publishedBody{one: out}, err
+		if in.Body.list {
+			return publishedBody{list: s.publishList(ctx, in.Body.messages)}, nil
 		}
-		messages, err := decodeValid[[]view.Message](types, list, raw)
-		if err != nil {
-			return publishedBody{}, err
-		}
-		return publishedBody{list: s.publishList(ctx, messages)}, nil
+		out, err := s.publish(ctx, in.Body.messages)[0]()
+		return publishedBody{one: out}, err
 	})
-	a.OpenAPI().Paths[op.Path].Post.RequestBody.Content["application/json"].Schema = &huma.Schema{OneOf: []*huma.Schema{one, list}}
-}
-
-// decodeValid reads a body as its schema wants it.
-func decodeValid[T any](types huma.Registry, schema *huma.Schema, raw []byte) (out T, _ error) {
-	var parsed any
-	if err := json.Unmarshal(raw, &parsed); err != nil {
-		return out, fmt.Errorf("%w: %w", view.ErrInvalid, err)
-	}
-	path := huma.NewPathBuffer(nil, 0)
-	path.Push("body")
-	var res huma.ValidateResult
-	huma.Validate(types, schema, path, huma.ModeWriteToServer, parsed, &res)
-	if len(res.Errors) == 0 {
-		if err := json.Unmarshal(raw, &out); err != nil { // a number that does not fit: the schema has no bounds for it
-			return out, fmt.Errorf("%w: %w", view.ErrInvalid, err)
-		}
-		return out, nil
-	}
-	p := newProblem(http.StatusUnprocessableEntity, view.CodeInvalid, "validation failed")
-	for _, e := range res.Errors {
-		var d *huma.ErrorDetail
-		if errors.As(e, &d) {
-			p.Errors = append(p.Errors, view.ProblemDetail{Location: d.Location, Message: d.Message, Value: d.Value})
-		}
-	}
-	return out, p
+	a.OpenAPI().Paths[op.Path].Post.RequestBody.Content[jsonType].Schema = &huma.Schema{OneOf: []*huma.Schema{one, list}}
 }
 
 // publishList answers for each message of a list.
@@ -125,6 +99,7 @@ func (s *Server) publishList(ctx context.Context, messages []view.Message) *view
 			if internal {
 				s.lg.Error("request failed", eventField("api.failed"), opField("publish"), errField(err))
 			}
+			p.shorten()
 			list.Items[i] = view.PublishResult{Published: view.Published{ReasonCode: failedCode(p.Status), Reason: p.Code}, Problem: &p.Problem}
 		}
 	}

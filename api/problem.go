@@ -165,12 +165,10 @@ func (s *Server) transform(ctx huma.Context, _ string, body any) (any, error) {
 		p = e
 	case *huma.ErrorModel:
 		p = newProblem(e.Status, codeOf(e.Status), e.Detail)
-		for _, d := range e.Errors {
-			if u := ctx.URL(); takesSecrets(u.Path) {
-				d.Value = nil
-			}
-			p.Errors = append(p.Errors, view.ProblemDetail{Location: d.Location, Message: d.Message, Value: d.Value})
+		for _, d := range e.Errors[:min(len(e.Errors), maxProblemErrors)] {
+			p.Errors = append(p.Errors, view.ProblemDetail{Location: d.Location, Message: d.Message, Value: shortValue(d.Value)})
 		}
+		hideSecrets(ctx.URL().Path, p.Errors)
 	default:
 		if fields := exchangeOf(ctx.Context()).fields; len(fields) > 0 {
 			return selectFields(body, fields)
@@ -179,12 +177,23 @@ func (s *Server) transform(ctx huma.Context, _ string, body any) (any, error) {
 	}
 	u := ctx.URL()
 	p.Instance, p.Node = u.Path, s.opt.NodeID
+	p.shorten()
 	return &p.Problem, nil
+}
+
+// hideSecrets removes the values from the errors of a route whose requests contain secrets.
+func hideSecrets(path string, details []view.ProblemDetail) {
+	if takesSecrets(path) {
+		for i := range details {
+			details[i].Value = nil
+		}
+	}
 }
 
 // writeProblem answers outside of huma.
 func (s *Server) writeProblem(w http.ResponseWriter, r *http.Request, p *problem) {
 	p.Instance, p.Node = r.URL.Path, s.opt.NodeID
+	p.shorten()
 	h := w.Header()
 	for k, v := range p.GetHeaders() {
 		h[k] = slices.Clone(v)
@@ -192,7 +201,9 @@ func (s *Server) writeProblem(w http.ResponseWriter, r *http.Request, p *problem
 	h.Set("Content-Type", problemType)
 	h.Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(p.Status)
-	if err := json.NewEncoder(w).Encode(&p.Problem); err != nil {
+	out := json.NewEncoder(w)
+	out.SetEscapeHTML(false) // as huma does
+	if err := out.Encode(&p.Problem); err != nil {
 		s.lg.Debug("failed to send the response", errField(err))
 	}
 }

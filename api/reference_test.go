@@ -238,7 +238,7 @@ func problemCodes(t *testing.T) string {
 		{view.CodeTooLarge, "413", "The request body is too large."},
 		{view.CodeUnsupportedMedia, "415", "The Content-Type is not supported."},
 		{view.CodeInvalid, "400, 422", "A parameter or the body is malformed or invalid."},
-		{view.CodeLimitExceeded, "429", "A limit or quota was reached, or too many logins failed."},
+		{view.CodeLimitExceeded, "408, 429", "A limit or quota was reached, a body arrived too slowly, or too many logins failed."},
 		{view.CodeInternal, "500", "An unexpected error. The node's log has the details."},
 		{view.CodeNotImplemented, "501", "The node does not implement the operation."},
 		{view.CodeNodeUnreachable, "502", "Another node that the request needs is unreachable."},

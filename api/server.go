@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log"
@@ -12,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/danielgtaylor/huma/v2"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
@@ -68,6 +70,9 @@ type Server struct {
 	// rows and actions by the pattern of a route: who may call it, and its operation id.
 	rows    map[string]accessRow
 	actions map[string]string
+	bodies  map[string]bodyRule // by pattern, too
+	huma    huma.API
+	excess  chan struct{} // a semaphore; see reservation.resize
 	answers *answers
 	making  sync.Mutex // held while an API key is made
 	// These count the running calls of asCaller.
@@ -83,6 +88,7 @@ func NewServer(opt Options) (*Server, error) {
 	}
 	s := &Server{opt: opt, lg: opt.Logger, mux: &routeMux{ServeMux: http.NewServeMux()}, answers: newAnswers(time.Now)}
 	s.predictions, s.tenantPredictions = make(chan struct{}, maxComposites), make(chan struct{}, maxComposites)
+	s.opt.InputMemory, s.excess = cmp.Or(opt.InputMemory, new(resource.Pool)), make(chan struct{}, 1)
 	if s.lg == nil {
 		s.lg = zap.NewNop()
 	}

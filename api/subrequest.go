@@ -49,12 +49,16 @@ func (s *Server) withSubrequests(ctx context.Context, fn func(context.Context, *
 	}
 	// The gate must not find the tenant or the audit entry of the outer request in the context.
 	conn := context.WithValue(context.Background(), http.LocalAddrContextKey, ctx.Value(http.LocalAddrContextKey))
+	conn = context.WithValue(conn, subrequestKey{}, true)
 	inner, cancel := context.WithCancelCause(context.WithValue(conn, localUserKey{}, ctx.Value(localUserKey{})))
 	defer cancel(nil)
 	stop := context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })
 	defer stop()
 	return fn(inner, api)
 }
+
+// subrequestKey marks the context of a subrequest.
+type subrequestKey struct{}
 
 // subrequests serves requests within the process. It opens no connection.
 type subrequests struct {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"io"
 	"net"
 	"os"
 	"sync"
@@ -38,6 +37,7 @@ type conn struct {
 	hangUp   func()            // closes the socket, and ends the request in progress
 	client   *session.Consumer // nil until the login
 	sasl     bool              // a SaslHandshake has succeeded
+	reserved int               // the input memory of the request in progress
 	readers  map[partitionKey]*reader
 	changed  chan struct{}             // a reader has something to look at
 	allowed  sync.Map                  // the names of the streams that the client could read at the last check
@@ -113,6 +113,7 @@ func (c *conn) serveRequest(ctx context.Context) error {
 		return err
 	}
 	c.client.Received(4 + h.size)
+	defer c.releaseInput()
 	req, err := c.readRequest(ctx, &h)
 	if err != nil {
 		return err
@@ -145,27 +146,12 @@ func (c *conn) awaitRequest() <-chan error {
 	return next
 }
 
-func (c *conn) readRequest(ctx context.Context, h *header) (kmsg.Request, error) {
-	if h.key == kmsg.Produce {
-		return skimProduce(c.in, h)
-	}
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	if !c.client.Grow(ctx, h.body) {
-		return nil, violated(closedTooLarge, "the node has no memory for a request of %d bytes", h.size)
-	}
-	body := make([]byte, h.body)
-	if _, err := io.ReadFull(c.in, body); err != nil {
-		return nil, err
-	}
-	return c.decode(h, body)
-}
-
 // answer handles the request of a client that has logged in.
 func (c *conn) answer(ctx context.Context, h *header, request kmsg.Request) error {
 	var resp kmsg.Response
 	switch req := request.(type) {
 	case *kmsg.FetchRequest:
+		c.releaseInput() // a long poll keeps only the connection's readers
 		return c.fetch(ctx, h, req)
 	case *kmsg.ProduceRequest:
 		if req.Acks == 0 { // the client reads no response, and must not believe that its messages are stored
@@ -181,6 +167,7 @@ func (c *conn) answer(ctx context.Context, h *header, request kmsg.Request) erro
 	case *kmsg.FindCoordinatorRequest:
 		resp = c.findCoordinator(req)
 	case *kmsg.JoinGroupRequest:
+		c.releaseInput() // it waits for the other members, whose requests may need the memory
 		resp = c.joinGroup(ctx, h, req)
 	case *kmsg.SyncGroupRequest:
 		resp = c.syncGroup(ctx, req)
@@ -197,6 +184,7 @@ func (c *conn) answer(ctx context.Context, h *header, request kmsg.Request) erro
 	case *kmsg.OffsetFetchRequest:
 		resp = c.fetchOffsets(ctx, req)
 	}
+	c.releaseInput() // the response is a delivery
 	resp.SetVersion(h.version)
 	return c.respond(h, resp)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -73,7 +74,7 @@ func run(t *testing.T, configure func(*session.Config), test func(*rig)) {
 		r.co = NewCoordinator(ctx, r.serving.Go, r, zap.NewNop(), r.reg)
 		r.server = NewServer(Config{
 			Sessions: r.sessions, Streams: r, Payloads: r, Groups: r, ClusterID: func() string { return "c" },
-			Logger: zap.NewNop(), Registerer: r.reg,
+			Logger: zap.NewNop(), Registerer: r.reg, InputMemory: &resource.Pool{Limit: 1, FIFO: true},
 		})
 		defer func() {
 			cancel()
@@ -82,6 +83,9 @@ func run(t *testing.T, configure func(*session.Config), test func(*rig)) {
 			cluster.Close()
 			if held := r.metric("flotilla_delivery_memory_bytes", ""); held != 0 {
 				t.Errorf("closed connections hold %v bytes", held)
+			}
+			if held := r.server.InputMemory.Used(); held != 0 {
+				t.Errorf("closed connections hold %d bytes of input", held)
 			}
 			if r.metric("flotilla_kafka_closed_total", closedInternal) != 0 {
 				t.Error("a connection has panicked")

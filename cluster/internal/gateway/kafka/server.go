@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"strconv"
@@ -55,7 +56,7 @@ type Server struct {
 
 // NewServer returns a Server, and registers its metrics.
 func NewServer(cfg Config) *Server {
-	cfg.Logger = sampled(cfg.Logger)
+	cfg.Logger, cfg.InputMemory = sampled(cfg.Logger), cmp.Or(cfg.InputMemory, new(resource.Pool))
 	return &Server{
 		Config: cfg, met: newMetrics(cfg.Registerer), decoding: make(chan struct{}, maxDecoding),
 		catalog: catalog{streams: cfg.Streams, known: map[topicKey]*topic{}},
