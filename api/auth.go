@@ -29,8 +29,6 @@ type Access struct {
 	// AllowAnonymous lets callers beyond loopback in, too, as long as no way is
 	// configured and no key exists.
 	AllowAnonymous bool
-	// LocalNamesOnly limits AllowAnonymous to requests whose Host no web page of a stranger can have.
-	LocalNamesOnly bool
 	// Closed requires credentials even if no way is configured and no key exists.
 	Closed func() bool
 	// OpenMetrics leaves /metrics open to everybody.

@@ -43,9 +43,6 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c, p := s.gate.authenticate(r)
-	if p == nil && c.anonymous() && s.opt.Access.LocalNamesOnly && !localName(hostOf(r)) {
-		p = publicNameRefused()
-	}
 	if p != nil {
 		s.refuse(w, r, p)
 		return
@@ -74,6 +71,19 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.withBody(w, r, row, func(w http.ResponseWriter, r *http.Request, _ []byte) { s.mux.ServeHTTP(w, r) })
+}
+
+// keyNeededForHost is the answer to a request without a key that reached a loopback address under a host
+// name. Once keys are in use it is 401, which makes the dashboard behind a reverse proxy ask for one.
+func (s *Server) keyNeededForHost() *problem {
+	if g := s.gate; g.configured() && (g.access.APIKeys || g.access.SingleSignOn != nil || !g.access.Certificates) {
+		return g.unauthenticated()
+	}
+	p := newProblem(403, codeOf(403), "Host header rejected (DNS rebinding protection): without an API key, "+
+		"a request on loopback must use an IP address or localhost")
+	p.Hints = []string{"to use a host name, as behind a reverse proxy, create an API key on the node: " +
+		"flotilla apikey add NAME --role admin"}
+	return p
 }
 
 // refuse answers somebody whose request is not served.
@@ -194,6 +204,22 @@ func (p *statusProbe) Header() http.Header { return p.header }
 func (p *statusProbe) Write(b []byte) (int, error) { return len(b), nil }
 
 func (p *statusProbe) WriteHeader(status int) { p.status = status }
+
+// hostAllowed refuses names on loopback: a web page whose name was made to
+// point at 127.0.0.1 must not read the API of a node (DNS rebinding).
+func hostAllowed(r *http.Request) bool {
+	if !onLoopback(r) {
+		return true
+	}
+	host := r.Host
+	if h, _, err := net.SplitHostPort(host); err == nil {
+		host = h
+	}
+	if n := len(host); n > 2 && host[0] == '[' && host[n-1] == ']' {
+		host = host[1 : n-1]
+	}
+	return host == "localhost" || net.ParseIP(host) != nil
+}
 
 // onLoopback says whether the request came to a loopback address.
 func onLoopback(r *http.Request) bool { return loopbackOf(r.Context()) }

@@ -34,30 +34,6 @@ func TestHostNamesOnLoopback(t *testing.T) {
 	check("Bearer "+key, map[string]int{"/api/v1/status": 200, "/metrics": 200})
 }
 
-// A port that a container publishes on 127.0.0.1 is not loopback for the node.
-func TestAnonymousHostNamesBeyondLoopback(t *testing.T) {
-	for _, localOnly := range []bool{true, false} {
-		s, err := newServer(Options{Node: apitest.New(), NodeID: "n1", Access: Access{AllowAnonymous: true, LocalNamesOnly: localOnly}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for host, local := range map[string]bool{
-			"localhost:8080": true, "127.0.0.1:8080": true, "[::1]:8080": true, "flotilla:8080": true, "flotilla.mqtt.svc": true,
-			"flotilla.mqtt.svc.cluster.local.:8080": true, "host.docker.INTERNAL": true,
-			"page.example:8080": false, "page.example.": false, "page.example..": false, "localhost.page.example": false,
-			"127.0.0.1.page.example": false,
-		} {
-			for path, open := range map[string]bool{"/livez": true, base + "/status": local || !localOnly} {
-				r, w := httptest.NewRequest("GET", path, nil), httptest.NewRecorder()
-				r.Host = host
-				if s.Handler().ServeHTTP(w, r); w.Code != map[bool]int{true: 200, false: 403}[open] {
-					t.Errorf("%s%s with LocalNamesOnly %v: %d", host, path, localOnly, w.Code)
-				}
-			}
-		}
-	}
-}
-
 // A page that reaches the node by DNS rebinding can send any Authorization header.
 func TestOpenMetricsUnderAHostNameNeedAValidKey(t *testing.T) {
 	s, err := newServer(Options{Node: apitest.New(), NodeID: "n1", Gatherer: prometheus.NewRegistry(), Access: Access{OpenMetrics: true}})

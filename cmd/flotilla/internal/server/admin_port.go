@@ -113,7 +113,7 @@ func adminAccess(c *config.Config, bootstrap *bootstrapKey) api.Access {
 	return api.Access{
 		APIKeys: slices.Contains(c.Admin.Auth, "api_key"), Certificates: slices.Contains(c.Admin.Auth, "mtls"),
 		AllowAnonymous: c.AllowAnonymous || c.Admin.AllowAnonymous, OpenMetrics: !c.Admin.MetricsAuth, Bootstrap: bootstrap.get,
-		PublicNames: c.Admin.PublicNames, LocalNamesOnly: !c.Admin.AllowAnonymous,
+		PublicNames: c.Admin.PublicNames,
 	}
 }
 
