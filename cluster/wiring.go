@@ -133,7 +133,7 @@ func (n *Node) openGateway(payloads *payload.Carrier, reader *retained.Reader) (
 	if cfg.Redirect == nil {
 		cfg.Redirect = func(m session.Meta) string { return n.Sys.Redirect(m) }
 	}
-	host := access.Parts{Peers: n.Peers, Set: n.Groups, Control: n.Control, Quotas: n.limits.Quotas}
+	host := access.Parts{Peers: n.Peers, Set: n.Groups, Control: n.Control, Memory: n.limits, Quotas: n.limits.Quotas}
 	n.Access = access.New(n.Node, host, &cfg)
 	registerer, counts := sys.Tee(n.Cfg.Registerer)
 	n.Gateway = gateway.New(gateway.Parts{

@@ -31,6 +31,8 @@ type Control struct {
 	results command.ResultWriter
 	// rosterSum is the part of the digest that covers users and rules.
 	rosterSum sum
+	// rosterBytes is their footprint.
+	rosterBytes int64
 	// rosterDirty has their records that the store lacks. A record that is gone is nil.
 	rosterDirty map[string][]byte
 }
@@ -47,7 +49,7 @@ func (c *Control) reset() *ControlView {
 	c.applied, c.clock, c.dirty, c.changed = 0, 0, 0, false
 	c.lanes = make(map[string]*lane)
 	c.next = nil
-	c.rosterSum, c.rosterDirty = sum{}, make(map[string][]byte)
+	c.rosterSum, c.rosterBytes, c.rosterDirty = sum{}, 0, make(map[string][]byte)
 	return &ControlView{
 		Nodes: make(map[string]*NodeInfo), Placement: make(map[uint32][]string), Settings: make(map[string]string),
 		Founding: make(map[uint32]bool), Tokens: make(map[string]*command.JoinToken),
@@ -110,7 +112,7 @@ func (c *Control) Apply(index uint64, entry []byte) ([]command.BatchResult, erro
 	c.dirty += len(entry)
 	if v := c.next; v != nil {
 		c.next = nil
-		v.Index, v.Clock = index, c.clock
+		v.Index, v.Clock, v.Footprint = index, c.clock, c.rosterBytes
 		v.FeatureLevel = featureLevel(v)
 		c.view.Store(v)
 	}

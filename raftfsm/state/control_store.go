@@ -97,6 +97,7 @@ func (c *Control) noteRoster(key string, before, after []byte) {
 	if after != nil {
 		c.rosterSum.add(rosterHash([]byte(key), after))
 	}
+	c.rosterBytes += roster.Footprint(key, after) - roster.Footprint(key, before)
 	c.rosterDirty[key] = after
 }
 
@@ -108,6 +109,7 @@ func (c *Control) loadRoster(v *ControlView) (err error) {
 	for _, kind := range []byte(roster.Kinds) {
 		err := eachOf(c.store, kind, func(k, val []byte) error {
 			c.rosterSum.add(rosterHash(k, val))
+			c.rosterBytes += roster.Footprint(string(k), val)
 			if err := ld.Add(k, val); err != nil {
 				return fmt.Errorf("%w: %w", err, ErrCorrupt)
 			}
@@ -117,6 +119,7 @@ func (c *Control) loadRoster(v *ControlView) (err error) {
 			return fmt.Errorf("load control records %c: %w", kind, err)
 		}
 	}
+	v.Footprint = c.rosterBytes
 	if v.Roster, err = ld.Roster(); err != nil {
 		return fmt.Errorf("%w: %w", err, ErrCorrupt)
 	}

@@ -57,6 +57,8 @@ type ControlView struct {
 	APIKeys map[string]*command.APIKey
 	// Roster has the users of MQTT and the access rules.
 	Roster roster.Roster
+	// Footprint estimates the bytes of heap that Roster takes on each node.
+	Footprint int64
 	// Restore is the restore of a backup that is under way, nil if there is none. Until it is over
 	// no node serves clients.
 	Restore *command.Restoring

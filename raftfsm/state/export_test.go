@@ -323,3 +323,12 @@ func (s *Shard) LaneNodes() []string {
 	slices.Sort(nodes)
 	return nodes
 }
+
+// RecordTypes returns the first byte of the keys of each type of record, by the type's name.
+func RecordTypes() map[string]string {
+	types := map[string]string{}
+	for _, t := range recordTypes {
+		types[t.name] = string([]byte{t.key})
+	}
+	return types
+}

@@ -21,6 +21,7 @@ type queue struct {
 	digest       sum
 	woken        uint64 // index of the last log entry that has woken its readers
 
+	counted uint32 // see countFootprint
 	traits  queueTraits
 	full    bool
 	filling bool // see checkFilling
@@ -41,6 +42,8 @@ type queueOwner interface {
 	limits(*command.ShardSettings) (messages, bytes uint64)
 	// active reports whether somebody reads it now.
 	active() bool
+	// otherFootprint returns what it adds to Shard.OtherFootprint.
+	otherFootprint() int
 
 	// deadline returns when a Tick must call onDeadline, or 0. queue.schedule must follow each change.
 	deadline() int64
@@ -134,6 +137,7 @@ func (q *queue) delete(s *Shard) {
 		s.ops.delete(keyPair(s.ops.keySpace(2+len(k.Tenant)+len(k.ClientID)), q.traits.record, k.Tenant, k.ClientID))
 	}
 	s.timers.update(q, 0)
+	s.queues.countFootprint(q, 0)
 	s.sum.subSum(q.digest)
 	q.digest, q.ended = sum{}, true
 }

@@ -72,6 +72,9 @@ func (ad *Admin) admitQueue(ctx context.Context, ref view.QueueRef, partitions u
 	if ad.counts(ctx).Shares >= maxQueues {
 		return view.Refuse(view.CodeLimitExceeded, "a tenant with %d shared subscriptions cannot declare a new one", maxQueues)
 	}
+	if err := ad.limits.AdmitStored(0); err != nil {
+		return err
+	}
 	sub := command.Subscription{Filter: router.JoinShare(ref.Name, ref.Filter), Terms: command.ShareTerms{Partitions: partitions}}
 	if err := ad.limits.AdmitShares(view.TenantOf(ctx), []command.Subscription{sub}); err != nil {
 		return refuseAs(view.CodeLimitExceeded, err)

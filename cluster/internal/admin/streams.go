@@ -99,6 +99,9 @@ func (ad *Admin) admitStream(ctx context.Context, in *view.NewStream) error {
 	case len(all) >= maxStreams:
 		return view.Refuse(view.CodeLimitExceeded, "a tenant can have at most %d streams", maxStreams)
 	}
+	if err := ad.limits.AdmitStored(0); err != nil {
+		return err
+	}
 	return refuseAs(view.CodeLimitExceeded, ad.gateway.AdmitStream(ctx, view.TenantOf(ctx), in.Filter, in.Partitions))
 }
 

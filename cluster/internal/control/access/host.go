@@ -27,6 +27,13 @@ type Host interface {
 	Ask(ctx context.Context, node string, question byte, body []byte) ([]byte, error)
 	AskLeader(ctx context.Context, group uint32, question byte, body []byte) ([]byte, error)
 	Shards
+	Memory
+}
+
+// Memory is what a Keeper needs of the limit on stored state.
+type Memory interface {
+	// AdmitStored returns the refusal for a request that adds about so many bytes, or nil.
+	AdmitStored(bytes int64) error
 }
 
 // Shards is what a Keeper needs of the shards.
@@ -45,6 +52,7 @@ type Parts struct {
 	*ask.Peers
 	*group.Set
 	*control.Control
+	Memory
 	Quotas *quota.Book
 }
 

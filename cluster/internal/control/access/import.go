@@ -54,7 +54,7 @@ func (k *Keeper) importUsers(ctx context.Context, in view.UserImport, c credenti
 		_, err := k.change(ctx, func(r *revision) (cmds [][]byte, err error) {
 			proposed = 0
 			if len(rest) == len(in.Users) { // a request that exceeds a limit stores nobody
-				if err := k.roomForImport(&r.roster, view.TenantOf(ctx), rest); err != nil {
+				if err := k.roomForImport(&r.roster, view.TenantOf(ctx), &in, c); err != nil {
 					return nil, err
 				}
 			}
@@ -82,15 +82,17 @@ func (k *Keeper) importUsers(ctx context.Context, in view.UserImport, c credenti
 	return out, nil
 }
 
-// roomForImport says why the tenant cannot have the new ones among some users.
-func (k *Keeper) roomForImport(r *roster.Roster, tenant string, users []view.HashedUser) error {
-	added := 0
-	for _, u := range users {
-		if r.User(tenant, u.Name) == nil {
-			added++
+// roomForImport says why the tenant cannot have the new ones among the users of an import.
+func (k *Keeper) roomForImport(r *roster.Roster, tenant string, in *view.UserImport, c credential) error {
+	added, bytes, now, version := 0, int64(0), k.node.Now(), r.Revision+uint64(len(in.Users))
+	for _, h := range in.Users {
+		if r.User(tenant, h.Name) == nil {
+			u := command.User{Tenant: tenant, Name: h.Name, Groups: in.Groups, CreatedAt: now, UpdatedAt: now, Serial: version, Version: version}
+			c.set(&u, h.Hash)
+			added, bytes = added+1, bytes+roster.UserFootprint(&u)
 		}
 	}
-	return k.roomForUsers(r, tenant, added)
+	return k.roomForUsers(r, tenant, added, bytes)
 }
 
 // checkImport checks an import, and sorts its groups.
@@ -143,7 +145,7 @@ func (k *Keeper) planImport(r *roster.Roster, tenant string, in *view.UserImport
 			break
 		}
 	}
-	return putUsers(users...), n, k.roomForUsers(r, tenant, created)
+	return putUsers(users...), n, k.roomForUsers(r, tenant, created, 0)
 }
 
 // Rehash implements auth.Directory.

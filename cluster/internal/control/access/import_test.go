@@ -57,10 +57,10 @@ func TestAFailedImportReportsItsProgress(t *testing.T) {
 
 func TestTheNumberOfUsersIsLimited(t *testing.T) {
 	onPaper(t, func(t *testing.T, _ *paperHost, k *Keeper) {
-		if err := k.roomForUsers(&roster.Roster{}, "", maxUsers); err != nil {
+		if err := k.roomForUsers(&roster.Roster{}, "", maxUsers, 0); err != nil {
 			t.Errorf("%d users are refused: %v", maxUsers, err)
 		}
-		if code := codeOf(nil, k.roomForUsers(&roster.Roster{}, "", maxUsers+1)); code != view.CodeLimitExceeded {
+		if code := codeOf(nil, k.roomForUsers(&roster.Roster{}, "", maxUsers+1, 0)); code != view.CodeLimitExceeded {
 			t.Errorf("%d users: %q", maxUsers+1, code)
 		}
 	})

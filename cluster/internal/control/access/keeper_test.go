@@ -34,6 +34,7 @@ type paperHost struct {
 
 func (h *paperHost) View() *state.ControlView      { return h.machine.View() }
 func (h *paperHost) Barrier(context.Context) error { return nil }
+func (h *paperHost) AdmitStored(int64) error       { return nil }
 func (h *paperHost) Leads() bool                   { return true }
 func (h *paperHost) Enforce(session.Rights)        {}
 func (h *paperHost) Review()                       {}

@@ -50,6 +50,9 @@ func (k *Keeper) SetPredefinedTopic(ctx context.Context, want view.PredefinedTop
 			return view.Refuse(view.CodeLimitExceeded, "the limit of %d predefined topics is reached: one topic with "+
 				"%s serves all devices", most, command.ClientIDLevel)
 		}
+		if replaced == nil {
+			return k.host.AdmitStored(int64(len(t.Topic)))
+		}
 		return nil
 	})
 	if err == nil && replaced != nil && replaced.Topic != want.Topic {

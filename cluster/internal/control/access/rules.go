@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -144,7 +145,7 @@ func (k *Keeper) editRules(ctx context.Context, o view.RuleOptions, match Match,
 		if len(e.Rules) == 0 && e.Remove == 0 && e.Default == l.Default && e.AnyFilter == l.AnyFilter {
 			return nil, nil
 		}
-		return roster.EditCommands(e), checkEdit(l, &e, r.policy.HasFile())
+		return roster.EditCommands(e), cmp.Or(checkEdit(l, &e, r.policy.HasFile()), k.roomForRules(l, &e))
 	})
 	if err != nil {
 		return view.ChangedRules{}, err
@@ -152,6 +153,21 @@ func (k *Keeper) editRules(ctx context.Context, o view.RuleOptions, match Match,
 	k.tell(ctx, "acl.changed", "set")
 	l := r.roster.List(tenant)
 	return view.ChangedRules{Count: len(l.Rules), RuleOptions: optionsOf(ctx, l), Rollout: k.spread(ctx, r.roster.Revision)}, nil
+}
+
+// roomForRules refuses an edit that makes a list larger than the stored state allows.
+func (k *Keeper) roomForRules(l *roster.List, e *command.EditRules) error {
+	var growth int64
+	for i := range e.Rules {
+		growth += roster.RuleFootprint(&e.Rules[i])
+	}
+	for _, rule := range l.Rules[e.At : e.At+e.Remove] {
+		growth -= roster.RuleFootprint(rule)
+	}
+	if growth <= 0 {
+		return nil
+	}
+	return k.host.AdmitStored(growth)
 }
 
 // checkEdit judges the list that an edit leaves. Rules may always be taken out.

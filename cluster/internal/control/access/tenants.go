@@ -106,6 +106,9 @@ func (k *Keeper) AddTenant(ctx context.Context, want view.NewTenant) (view.Chang
 		case want.Restoring != 0 && (want.Suspended == nil || !*want.Suspended):
 			return t, view.Refuse(view.CodeInvalid, "a tenant that is being restored must be suspended")
 		}
+		if err := k.host.AdmitStored(0); err != nil {
+			return t, err
+		}
 		t.ID = fmt.Sprintf("%s.%08x", want.Name, rand.Uint32())
 		t.CreatedAt, t.Metrics = k.node.Now(), labels(r) < maxLabels
 		t.Limits[command.QuotaUsers], t.Limits[command.ClientLogins] = firstUsers, firstLogins

@@ -105,7 +105,7 @@ func (k *Keeper) putUser(ctx context.Context, name string, c view.UserChange, ad
 		case old == nil && !add:
 			return nil, noUser(name)
 		case old == nil:
-			if err := k.roomForUsers(&r.roster, tenant, 1); err != nil {
+			if err := k.roomForUsers(&r.roster, tenant, 1, roster.UserFootprint(&u)); err != nil {
 				return nil, err
 			}
 		case old.Removing:
@@ -205,15 +205,16 @@ func beingRemoved(name string) error {
 	return view.Refuse(view.CodeConflict, "user %q is being removed: the name can be reused once its sessions are deleted", name)
 }
 
-// roomForUsers says why a tenant cannot have n more users.
-func (k *Keeper) roomForUsers(r *roster.Roster, tenant string, n int) error {
+// roomForUsers says why a tenant cannot have n more users, which take so many bytes.
+func (k *Keeper) roomForUsers(r *roster.Roster, tenant string, n int, bytes int64) error {
 	switch most := r.Tenant(tenant).Limits[command.QuotaUsers]; {
 	case n == 0:
+		return nil
 	case r.UserCount()+n > maxUsers:
 		return view.Refuse(view.CodeLimitExceeded, "a cluster can have at most %d users", maxUsers)
 	case most > 0 && uint64(r.UserCountOf(tenant)+n) > most:
 		return view.Refuse(view.CodeLimitExceeded, "the tenant has %d users, and %d more would exceed its quota.users "+
 			"of %d: raise the quota, or remove users", r.UserCountOf(tenant), n, most)
 	}
-	return nil
+	return k.host.AdmitStored(bytes)
 }

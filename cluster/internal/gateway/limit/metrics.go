@@ -26,7 +26,7 @@ func newLimitMetrics(reg prometheus.Registerer, stored *resource.Pool) *limitMet
 	})
 	m.stored = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "flotilla_stored_state_bytes",
-		Help: "Estimated memory of the persistent sessions, subscriptions, routes and retained topics on this node.",
+		Help: "Estimated memory of the persistent sessions, subscriptions, routes, retained topics, users and other stored state on this node.",
 	}, func() float64 { return float64(stored.Used()) })
 	m.storedLimit = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "flotilla_stored_state_limit_bytes",

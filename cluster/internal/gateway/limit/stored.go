@@ -6,10 +6,12 @@ import (
 	"maps"
 	"sync/atomic"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/alarm"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/fitness"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -26,13 +28,15 @@ const (
 // state, so that a full node has the memory for a failover.
 const dumpedRouteBytes = 100
 
-// storedState limits the memory of persistent sessions, subscriptions and retained topics. checkStored owns it.
+// storedState limits the memory of what clients and operators have stored. checkStored owns it.
 type storedState struct {
 	filling, full watermark
 	// own is the fitness.Stored of this node, and worst that of the fullest running node.
 	own, worst atomic.Uint32
-	nodes      map[string]fitness.Stored
-	survey     stateSurvey
+	// ofShards is the part of this node's estimate that the control group does not hold.
+	ofShards atomic.Int64
+	nodes    map[string]fitness.Stored
+	survey   stateSurvey
 }
 
 // RefusesNewState reports whether new persistent sessions and new retained topics are refused.
@@ -41,6 +45,21 @@ func (l *Guard) RefusesNewState() bool { return l.stored.worst.Load() >= uint32(
 // RefusesNewSubscriptions reports whether persistent sessions are refused new subscriptions.
 func (l *Guard) RefusesNewSubscriptions() bool {
 	return l.stored.worst.Load() >= uint32(fitness.StoredOverfull)
+}
+
+// AdmitStored returns the refusal for an operator's request that adds about so many bytes to the stored state, or nil.
+// It reads the control group's part anew, because an import can fill the memory between two checks.
+func (l *Guard) AdmitStored(bytes int64) error {
+	const remedy = "remove what is unused, or give the nodes more memory"
+	limit, used := l.Ledger.Stored.Limit, l.stored.ofShards.Load()+l.groups.View().Footprint
+	switch {
+	case limit > 0 && used+bytes >= limit:
+		return view.Refuse(view.CodeLimitExceeded, "the request would exceed the limit on stored state, which is %s on node %s, with %s in use: %s",
+			mebibytes(limit), l.NodeID, mebibytes(used), remedy)
+	case l.RefusesNewState():
+		return view.Refuse(view.CodeLimitExceeded, "a node has reached its limit on stored state (see the alarm state_full): %s", remedy)
+	}
+	return nil
 }
 
 // CountRefusedSubscription counts a filter that a shard has refused because of RefusesNewSubscriptions.
@@ -59,22 +78,35 @@ func (l *Guard) watchStored() {
 	}
 }
 
-func (l *Guard) checkStored() {
-	s, limit, used := &l.stored, l.Ledger.Stored.Limit, l.routes.Table.Footprint()
+// estimateStored returns the bytes of this node's stored state, and the part of them by which clients are refused.
+func (l *Guard) estimateStored() (used, graded int64) {
+	v, base, other := l.groups.View(), l.routes.Table.Footprint(), int64(0)
 	for _, r := range l.groups.Replicas() {
-		used += r.State.Footprint() + int64(r.State.Stats().Routes)*dumpedRouteBytes
+		base += r.State.Footprint() + int64(r.State.Stats().Routes)*dumpedRouteBytes
+		other += r.State.OtherFootprint()
 	}
+	l.stored.ofShards.Store(base + other)
+	used = base + other + v.Footprint
+	if setting.KeepsOldAccess(v.Settings) { // 0.6.0 counted no more, and an upgrade must lock nobody out
+		return used, base
+	}
+	return used, used
+}
+
+func (l *Guard) checkStored() {
+	s, limit := &l.stored, l.Ledger.Stored.Limit
+	used, graded := l.estimateStored()
 	l.Ledger.Stored.Set(used)
 	if limit == 0 {
 		l.followStored(fitness.StoredFits)
 		return
 	}
-	percent := 100 * used / limit
+	percent, gradedPercent := 100*used/limit, 100*graded/limit
 	s.filling.set(percent >= stateFillingAt, percent < stateFillingAt-stateStep)
-	s.full.set(percent >= stateFullAt, percent < stateFullAt-stateStep)
-	grade, refused := fitness.StoredFits, "new persistent sessions and new retained topics"
+	s.full.set(gradedPercent >= stateFullAt, gradedPercent < stateFullAt-stateStep)
+	grade, refused := fitness.StoredFits, "new persistent sessions, retained topics, users, rules, queues and streams"
 	if s.full.active.Load() {
-		if grade = fitness.StoredFull; percent >= stateOverfullAt {
+		if grade = fitness.StoredFull; gradedPercent >= stateOverfullAt {
 			grade, refused = fitness.StoredOverfull, "new subscriptions of persistent sessions, "+refused
 		}
 	}

@@ -38,14 +38,17 @@ type stateSurvey struct {
 	used int64
 	// tenants is owners without the names.
 	tenants, owners tally
-	advice          string
+	// roster is the footprint of the control group, and other is the sum of state.Shard.OtherFootprint.
+	roster, other int64
+	advice        string
 }
 
 // surveyState visits all persistent sessions and retained topics of this node's replicas.
 func (l *Guard) surveyState(used int64, earlier *stateSurvey) stateSurvey {
-	s := stateSurvey{used: used, tenants: tally{}, owners: tally{}}
+	s := stateSurvey{used: used, tenants: tally{}, owners: tally{}, roster: l.groups.View().Footprint}
 	for _, r := range l.groups.Replicas() {
 		r.State.EachFootprint(s.add)
+		s.other += r.State.OtherFootprint()
 	}
 	s.advice = s.advise(earlier)
 	return s
@@ -64,7 +67,12 @@ func (s *stateSurvey) advise(earlier *stateSurvey) string {
 		verb, earlier = "take most", &stateSurvey{}
 	}
 	top, growth := s.tenants.grownMost(earlier.tenants, func(state.FootprintOwner) bool { return true })
-	if growth == 0 {
+	switch roster, other := s.roster-earlier.roster, s.other-earlier.other; {
+	case roster > max(growth, other, 0) && 4*roster >= s.used-earlier.used:
+		return "users, ACL rules, bans and tenants " + verb + "; remove unused users with flotilla user rm, or give the node more memory"
+	case other > max(growth, 0) && 4*other >= s.used-earlier.used:
+		return "queues, streams, wills and other details of sessions " + verb + "; remove unused ones, or give the node more memory"
+	case growth == 0:
 		return "the routes of subscriptions " + verb + "; remove unused sessions with flotilla session rm, " +
 			"partition the routes, or give the node more memory"
 	}

@@ -32,6 +32,9 @@ type Log struct {
 // ID returns the number of the log in its Set.
 func (l *Log) ID() uint64 { return l.id }
 
+// Segments returns the number of segments, each of which has a summary in memory.
+func (l *Log) Segments() int { return len(l.segments) }
+
 // Next returns the position that the next entry will get.
 func (l *Log) Next() uint64 { return l.next }
 
