@@ -156,6 +156,27 @@ func TestExpiredSuspendedMessageFreesItsPacketID_I2(t *testing.T) {
 	})
 }
 
+func TestDeniedMessageThatWasSentFreesItsPacketID_I2(t *testing.T) {
+	run(t, func(r *rig) {
+		c := r.resumeForever(false)
+		c.Subscribe(r.T, 2, "#")
+		r.cl.Publish(command.Message{Topic: []byte("no"), Payload: []byte("x"), QoS: 2})
+		id := c.ExpectPublish(r.T, "no", "x").PacketID
+		c.Close() // the PUBREC is lost
+		settle()
+		r.changeRights(fewer{prefix: "no"})
+		c = r.resumeForever(true)
+		if got := expect[*mqtt.Pubrel](r, c).PacketID; got != id {
+			r.Fatalf("got a PUBREL for %d, want %d", got, id)
+		}
+		c.MustSend(r.T, &mqtt.Pubcomp{PacketID: id})
+		c.ExpectNothing(r.T, time.Second)
+		if s, _ := r.cl.Session("c"); len(s.Inbox) > 0 {
+			r.Errorf("the session still has the entries %v", s.Inbox)
+		}
+	})
+}
+
 func TestSuspensionLapsesAfterADay_I10(t *testing.T) {
 	for _, connected := range []bool{true, false} {
 		run(t, func(r *rig) {

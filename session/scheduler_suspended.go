@@ -148,9 +148,15 @@ func (sc *scheduler) passOverLocked(d *Delivery, floor uint64) (kept, waits bool
 	return false, sc.matchesSuspendedLocked(d) && (sc.subscribing || !sc.reviewedLocked(rights, false))
 }
 
-// releaseWithheldLocked drops an expired QoS 2 entry whose packet ID the client may hold, and sends its PUBREL. The PUBCOMP
+// mayHoldPacketID reports whether the client may have received an entry and wait for its PUBREL. The entry of a shared
+// subscription returns to that subscription instead.
+func mayHoldPacketID(d *Delivery) bool {
+	return d.QoS == 2 && (d.Withheld || d.Dup && !d.Shared && !d.Msg.Job)
+}
+
+// releaseDroppedLocked drops a QoS 2 entry whose packet ID the client may hold, and sends its PUBREL. The PUBCOMP
 // finishes the entry. It returns false if the entry must wait.
-func (sc *scheduler) releaseWithheldLocked(o *outgoing, why dropReason) bool {
+func (sc *scheduler) releaseDroppedLocked(o *outgoing, why dropReason) bool {
 	if sc.sender.win.Free() == 0 || sc.sender.resendPubrelLocked(o.entry.Seq) {
 		return false
 	}
