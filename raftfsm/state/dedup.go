@@ -2,6 +2,7 @@ package state
 
 import (
 	"crypto/sha256"
+	"fmt"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -10,11 +11,29 @@ import (
 // maxDedupIDs is how many IDs a stream or a declared queue remembers. Its partitions divide them evenly.
 const maxDedupIDs = 1_000_000
 
-// dedupIDBytes is about the size of one ID in the store. It counts toward the tenant's quota.
+// dedupIDBytes is about the memory of one ID. It counts toward the tenant's quota.
 const dedupIDBytes = 80
 
-// levelIndexedIDs is the feature level from which new IDs have an index in the store, and so need no memory.
-const levelIndexedIDs = 26
+// dedupWindow has the IDs that a partition has stored recently.
+type dedupWindow struct {
+	first  uint64 // the number of list[0]
+	list   []seenID
+	seenAt map[[16]byte]int64
+	sum    sum
+}
+
+type seenID struct {
+	hash [16]byte // of the topic and the ID
+	at   int64
+}
+
+func (id *seenID) record() []byte {
+	return putUvarint(append(make([]byte, 0, 24), id.hash[:]...), uint64(id.at))
+}
+
+func (id *seenID) digest(sid uint64) uint64 {
+	return fold(fold(recordHash(keyDedup, id.hash[:]), uint64(id.at)), sid)
+}
 
 // publisherID returns the first user property flotilla-id of a message that is not empty.
 func publisherID(m *command.Message) (id []byte) {
@@ -38,17 +57,15 @@ func (p *partition) isRepeated(s *Shard, m *command.Message, windowS uint32) boo
 		return false
 	}
 	var buf [128]byte
-	full := sha256.Sum256(append(putBlob(buf[:0], m.Topic), text...))
-	hash, w, oldest := idHash(full[:]), p.window(), s.clock-int64(windowS)*1000
-	if last, ok := w.find(s, hash); ok {
-		if last.at+w.postponed >= oldest {
-			return true
-		}
-		w.repeatedBelow = max(w.repeatedBelow, last.number+1)
+	hash := sha256.Sum256(append(putBlob(buf[:0], m.Topic), text...))
+	id := seenID{hash: [16]byte(hash[:]), at: s.clock}
+	w, oldest := p.window(), s.clock-int64(windowS)*1000
+	if at, ok := w.seenAt[id.hash]; ok && at >= oldest {
+		return true
 	}
-	p.storeID(s, hash, s.clock)
+	p.storeID(s, id)
 	limit := perPartition(maxDedupIDs, p.part.Count)
-	for n := 0; n < maxDrops && p.dedup != nil && (w.oldestAt() < oldest || w.count() > limit); n++ {
+	for n := 0; n < maxDrops && (w.list[0].at < oldest || uint64(len(w.list)) > limit); n++ {
 		p.forgetOldestID(s)
 	}
 	p.schedule(s)
@@ -60,7 +77,7 @@ func (p *partition) idsDue(windowS uint32) int64 {
 	if p.dedup == nil {
 		return 0
 	}
-	return p.dedup.oldestAt() + int64(windowS)*1000 + trimDelay
+	return p.dedup.list[0].at + int64(windowS)*1000 + trimDelay
 }
 
 // expireIDs forgets IDs whose window has ended.
@@ -72,73 +89,79 @@ func (p *partition) expireIDs(s *Shard, windowS uint32, budget *trimBudget) {
 
 // postponeIDs keeps a restore from ending their windows, because no publisher could repeat a message meanwhile.
 func (p *partition) postponeIDs(s *Shard, ms int64) {
-	w := p.dedup
-	if w == nil {
-		return
-	}
-	if s.settings.FeatureLevel < levelIndexedIDs {
+	if w := p.dedup; w != nil {
 		p.forgetIDs(s)
-		w.each(s, w.next, func(id seenID) { p.storeID(s, id.hash, id.at+w.postponed+ms) })
-	} else { // new records for all IDs might not fit into memory
-		s.sum.subSum(w.sum)
-		w.sum = sum{}
-		w.postpone(s, ms)
-		w.each(s, w.next, func(id seenID) { w.sum.add(w.digest(id)) })
-		s.sum.addSum(w.sum)
+		for _, id := range w.list {
+			p.storeID(s, seenID{hash: id.hash, at: id.at + ms})
+		}
+		p.schedule(s)
 	}
-	p.schedule(s)
+}
+
+func (p *partition) storeID(s *Shard, id seenID) {
+	w := p.window()
+	s.ops.add(storeOp{key: keyU64s(s.ops.keySpace(17), keyDedup, p.sid, w.first+uint64(len(w.list))), value: id.record()})
+	p.rememberID(s, id)
 }
 
 func (p *partition) window() *dedupWindow {
 	if p.dedup == nil {
-		p.dedup = &dedupWindow{sid: p.sid}
+		p.dedup = &dedupWindow{seenAt: make(map[[16]byte]int64)}
 	}
 	return p.dedup
 }
 
-func (p *partition) storeID(s *Shard, hash idHash, at int64) {
+func (p *partition) rememberID(s *Shard, id seenID) {
 	w := p.window()
-	id := seenID{hash: hash, at: at - w.postponed, indexed: s.settings.FeatureLevel >= levelIndexedIDs}
-	w.push(s, id)
-	p.countID(s, id)
-}
-
-// countID adds an ID to the quota, the footprint and the digest.
-func (p *partition) countID(s *Shard, id seenID) {
-	digest := p.dedup.digest(id)
-	if !id.indexed {
-		p.dedup.inMemory++
-		s.idsInMemory++
-	}
+	w.list, w.seenAt[id.hash] = append(w.list, id), id.at
 	p.tenant.inboxBytes += dedupIDBytes
-	p.dedup.sum.add(digest)
-	s.sum.add(digest)
+	s.dedupIDs++
+	w.sum.add(id.digest(p.sid))
+	s.sum.add(id.digest(p.sid))
 }
 
 func (p *partition) forgetOldestID(s *Shard) {
 	w := p.dedup
-	id := w.pop(s)
-	if !id.indexed {
-		w.inMemory--
-		s.idsInMemory--
+	id := w.list[0]
+	if w.seenAt[id.hash] == id.at { // otherwise it was stored again after its window
+		delete(w.seenAt, id.hash)
 	}
-	digest := w.digest(id)
-	w.sum.sub(digest)
-	s.sum.sub(digest)
+	w.sum.sub(id.digest(p.sid))
+	s.sum.sub(id.digest(p.sid))
+	s.ops.delete(keyU64s(s.ops.keySpace(17), keyDedup, p.sid, w.first))
 	p.tenant.inboxBytes -= dedupIDBytes
-	if w.count() == 0 {
-		w.deletePostponement(s)
+	s.dedupIDs--
+	if w.first, w.list = w.first+1, w.list[1:]; len(w.list) == 0 {
 		p.dedup = nil
 	}
 }
 
 // forgetIDs deletes all IDs that a partition remembers.
 func (p *partition) forgetIDs(s *Shard) {
-	if w := p.dedup; w != nil {
-		p.tenant.inboxBytes -= dedupIDBytes * w.count()
-		s.idsInMemory -= w.inMemory
-		s.sum.subSum(w.sum)
-		w.deleteRecords(s)
+	if p.dedup != nil {
+		p.tenant.inboxBytes -= dedupIDBytes * uint64(len(p.dedup.list))
+		s.dedupIDs -= len(p.dedup.list)
+		s.sum.subSum(p.dedup.sum)
+		s.ops.add(storeOp{key: keyU64(nil, keyDedup, p.sid), hi: keyU64(nil, keyDedup, p.sid+1)})
 		p.dedup = nil
 	}
+}
+
+func (s *Shard) loadID(k, v []byte) error {
+	if len(k) != 17 || len(v) < 17 {
+		return fmt.Errorf("key of %d bytes with a value of %d: %w", len(k), len(v), ErrCorrupt)
+	}
+	p := ownerOfRecord[interface {
+		window() *dedupWindow
+		rememberID(*Shard, seenID)
+	}](s, k)
+	if p == nil {
+		return fmt.Errorf("record belongs to an unknown partition: %w", ErrCorrupt)
+	}
+	if w := p.window(); len(w.list) == 0 {
+		w.first = beUint64(k[9:])
+	}
+	r := recordReader{b: v[16:]}
+	p.rememberID(s, seenID{hash: [16]byte(v), at: r.int()})
+	return r.err("message ID")
 }

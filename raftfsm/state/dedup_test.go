@@ -1,7 +1,6 @@
 package state_test
 
 import (
-	"math/rand/v2"
 	"strconv"
 	"testing"
 
@@ -37,70 +36,5 @@ func TestDedupIDsCountTowardTheQuotaUntilTheyExpire(t *testing.T) {
 		}
 		r.checkStore()
 		r.restart()
-	}
-}
-
-// TestDedupAgreesWithAMap repeats IDs around the end of their window, across write-backs, restarts, restores and an upgrade.
-func TestDedupAgreesWithAMap(t *testing.T) {
-	const windowMS = 5000
-	for seed := range uint64(4) {
-		rnd, r := rand.New(rand.NewPCG(seed, 0)), newRig(t, optionsAt(25))
-		ref := r.createStream("s", command.StreamConfig{Filter: "#", DedupS: windowMS / 1000})
-		storedAt, elapsed, want := map[int]int64{}, int64(0), uint64(0)
-		for step := range 3000 {
-			switch n := rnd.IntN(1000); {
-			case step == 500:
-				r.upgrade()
-			case n < 2 && step > 500:
-				r.do(tick)
-				r = r.restoredAt(r.now + 3_600_000)
-				r.now = r.s.Clock()
-			case n < 5: // ends all windows
-				r.now, elapsed = r.now+2*windowMS, elapsed+2*windowMS
-				r.passTime(0)
-			case n < 10: // leaves more expired IDs than a publish removes
-				r.now, elapsed = r.now+windowMS-500, elapsed+windowMS-500
-			case n < 25:
-				r.checkStore()
-			case n < 35:
-				r.restart()
-			case n < 40:
-				r.one(command.OK, streamCmd(command.StreamUpdate, "s", command.StreamConfig{ID: 1}))
-				r.one(command.OK, streamCmd(command.StreamUpdate, "s", command.StreamConfig{ID: 1, DedupS: windowMS / 1000}))
-				clear(storedAt)
-			default:
-				ms, id := rnd.Int64N(30), rnd.IntN(300)
-				r.now, elapsed = r.now+ms, elapsed+ms
-				if at, ok := storedAt[id]; !ok || elapsed-at > windowMS {
-					storedAt[id], want = elapsed, want+1
-				}
-				r.one(command.OK, toStreams("a", "", withPublisherID(strconv.Itoa(id))))
-				if v, _ := r.s.Stream(ref); v.Messages != want {
-					t.Fatalf("seed %d, step %d: the stream has %d messages, want %d", seed, step, v.Messages, want)
-				}
-			}
-		}
-		r.passTime(2 * windowMS)
-		r.checkStore()
-		for _, name := range []string{"message ID", "index of message IDs", "postponement of message IDs"} {
-			if n := r.st.Count(state.RecordTypes()[name]); n != 0 {
-				t.Errorf("seed %d: %d records of the type %q are left", seed, n, name)
-			}
-		}
-	}
-}
-
-func TestCheckFindsAnIDThatIsMissingInTheIndex(t *testing.T) {
-	r := newStreamRig(t)
-	r.createStream("s", command.StreamConfig{Filter: "#", DedupS: 60})
-	r.one(command.OK, toStreams("a", "", withPublisherID("1")))
-	r.checkStore()
-	b, kind := r.st.NewBatch(), state.RecordTypes()["index of message IDs"][0]
-	b.DeleteRange([]byte{kind}, []byte{kind + 1})
-	if err := b.Commit(); err != nil {
-		t.Fatal(err)
-	}
-	if _, damage, err := state.CheckStored(r.s.ID(), r.st); err != nil || len(damage) != 1 {
-		t.Errorf("the check found %q, %v", damage, err)
 	}
 }

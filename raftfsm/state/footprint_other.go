@@ -12,7 +12,6 @@ const (
 	authorFootprint    = 230
 	payloadFootprint   = 180
 	receiptFootprint   = 45
-	idFootprint        = 60
 	logFootprint       = 500
 	segmentFootprint   = 90
 )
@@ -27,7 +26,7 @@ func (s *Shard) OtherFootprint() int64 {
 	}
 	// No operator can remove an author, so authors count only as long as there are as many retained topics.
 	authors := min(len(s.retained.authors.byKey), int(s.retained.count))
-	n := authors*authorFootprint + len(s.msgs.bodies.byID)*payloadFootprint + s.idsInMemory*idFootprint
+	n := authors*authorFootprint + len(s.msgs.bodies.byID)*payloadFootprint + s.dedupIDs*dedupIDBytes
 	for _, words := range s.receipts {
 		n += len(words) * receiptFootprint
 	}

@@ -14,26 +14,24 @@ import (
 type recordLoad struct {
 	name    string
 	records []string
-	level   uint32 // 0 is the current one
 	prepare func(r *rig)
 	store   func(r *rig, id string, i int)
 }
 
 // boundedRecords are the types of record whose memory does not grow with what is stored, and the reasons.
 var boundedRecords = map[string]string{
-	"meta":                        "one in a shard",
-	"split":                       "one in a shard",
-	"restore":                     "one in a shard",
-	"lane":                        "one for each node",
-	"ancestor":                    "one for each shard",
-	"origin keys":                 "one for each shard",
-	"postponement of message IDs": "a field of a partition",
-	"recent connection":           "a ring of maxOpened",
-	"replaced connection":         "ends with its connection",
-	"originated message":          "ends when it is routed; see maxOriginBacklog",
-	"swept inbox":                 "ends within a few write-backs",
-	"fragment of a large record":  "never loaded",
-	"waiting retry":               "never loaded",
+	"meta":                       "one in a shard",
+	"split":                      "one in a shard",
+	"restore":                    "one in a shard",
+	"lane":                       "one for each node",
+	"ancestor":                   "one for each shard",
+	"origin keys":                "one for each shard",
+	"recent connection":          "a ring of maxOpened",
+	"replaced connection":        "ends with its connection",
+	"originated message":         "ends when it is routed; see maxOriginBacklog",
+	"swept inbox":                "ends within a few write-backs",
+	"fragment of a large record": "never loaded",
+	"waiting retry":              "never loaded",
 }
 
 var longText = strings.Repeat("x", 1000)
@@ -108,8 +106,7 @@ func partitionLoads() []recordLoad {
 		{name: "streams", records: []string{"stream"}, store: func(r *rig, id string, _ int) {
 			r.createStream(id, command.StreamConfig{Filter: id + "/#"})
 		}},
-		{name: "message IDs", records: []string{"message ID", "index of message IDs"}, prepare: withWindow, store: withID},
-		{name: "message IDs of 0.6.0", level: 25, prepare: withWindow, store: withID},
+		{name: "message IDs", records: []string{"message ID"}, prepare: withWindow, store: withID},
 		{name: "delayed messages", prepare: func(r *rig) { r.createDelayed() }, store: func(r *rig, id string, _ int) {
 			r.one(command.OK, toStreams("$delayed/3600/"+id, "x"))
 		}},
@@ -132,7 +129,7 @@ func TestEveryRecordIsCounted(t *testing.T) {
 	const noise = 16 // bytes for each item
 	types, covered := state.RecordTypes(), map[string]bool{}
 	for _, load := range append(sessionLoads(), partitionLoads()...) {
-		r := newRig(t, optionsAt(load.level))
+		r := newRig(t, optionsAt(0))
 		if load.prepare != nil {
 			load.prepare(r)
 		}

@@ -54,14 +54,12 @@ type Shard struct {
 	footprint     footprint
 	subscriptions int
 	inboundCount  int
-	idsInMemory   int // see dedupWindow.unindexed
+	dedupIDs      int
 	sleepers      int // MQTT-SN sessions that are asleep or awake
 
 	// What the next write-back has to do.
 	logBytes int64
 	changed  bool
-	// freshWindows are those with IDs that the store lacks.
-	freshWindows []*dedupWindow
 
 	expiredAt int64 // the clock at the last Tick
 	// releasing means that the last Tick has left due delayed messages. No result depends on it.

@@ -22,8 +22,6 @@ const (
 	keyDead     = 'q' // tenant 0 filter
 	keyStream   = 's' // tenant 0 key: a partition of a stream or of the delayed messages
 	keyDedup    = 'd' // sid number: an ID that is remembered for deduplication
-	keyIDIndex  = 'n' // sid hash: the number and the time of such an ID
-	keyIDShift  = 'p' // sid: how far restores have postponed the times of those IDs
 	keyLinked   = 'l' // sid seq: a job that waits behind another of its key
 	keyShelf    = 'r' // id and more: the jobs of a partition that wait for a retry; from format 18
 	keySub      = 'U' // sid filter
@@ -75,9 +73,7 @@ var recordTypes = []recordType{
 	{keyShare, "share", inBackup, (*Shard).loadShare},
 	{keyDead, "dead letters", inBackup, (*Shard).loadDead},
 	{keyStream, "stream", inBackup, (*Shard).loadStream},
-	{keyIDShift, "postponement of message IDs", inBackup, (*Shard).loadPostponement},
 	{keyDedup, "message ID", inBackup, (*Shard).loadID},
-	{keyIDIndex, "index of message IDs", inBackup, nil},
 	{keySub, "subscription", inBackup, (*Shard).loadSub},
 	{keyTopics, "topic IDs", inBackup, (*Shard).loadTopics},
 	{keyInbound, "inbound message", inBackup, (*Shard).loadInbound},

@@ -161,7 +161,7 @@ func (s *Shard) resetRecords() {
 	s.logs = newBroadcasts(s.store)
 	s.timers, s.sum, s.ops, s.newLinks = timers[byDeadline]{}, sum{}, storeOps{}, nil
 	s.durables, s.subscriptions, s.inboundCount, s.sleepers = 0, 0, 0, 0
-	s.footprint, s.idsInMemory, s.freshWindows = footprint{}, 0, nil
+	s.footprint, s.dedupIDs = footprint{}, 0
 	s.dirtyBytes, s.logBytes, s.changed = 0, 0, false
 	s.settles, s.lastTenant = nil, nil
 }

@@ -20,7 +20,7 @@ func CheckStored(id uint32, st Store) (index uint64, damage []string, err error)
 		return 0, nil, err
 	}
 	c := &storedCheck{s: s, messages: map[uint64]storedMessage{}}
-	for _, step := range []func() error{c.readMessages, c.checkInboxes, c.checkLogs, c.checkRetained, c.checkBodies, c.checkJobs, c.checkIDs} {
+	for _, step := range []func() error{c.readMessages, c.checkInboxes, c.checkLogs, c.checkRetained, c.checkBodies, c.checkJobs} {
 		if err := step(); err != nil {
 			return s.applied, c.damage, err
 		}

@@ -188,10 +188,6 @@ func (s *Shard) finishWriteBack(w *writer) {
 	s.dirtyBytes, s.logBytes = 0, 0
 	s.ops.reset()
 	s.newLinks, s.pending = nil, pendingRecords{}
-	for _, window := range s.freshWindows {
-		window.written()
-	}
-	s.freshWindows = nil
 	s.msgs.cleanBodies()
 	s.cleanCache()
 	s.logs.set.Written()
