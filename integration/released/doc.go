@@ -84,7 +84,9 @@
 //
 // testdata/v18 has format 18, which a cluster writes at feature level 26. One node holds what that format adds, both in
 // its snapshots and in its logs: weak entries in a session queue, the fences of retained topics, the control index in a
-// shard's settings, a restored stream with its reader and its consumer group, and a copy of it with new positions. Only
+// shard's settings, a restored stream with its reader and its consumer group, and a copy of it with new positions. The weak
+// entries have their publisher's order. It also holds a suspended and a resumed subscription, a shared subscription that
+// waits for a member, and a reserved queue with a job that waits for its retry. Only
 // the logs have the extension of a job's timeout, and a returning client's retained message beyond the limit.
 // TestWeakEntriesSampleIsWritten writes it.
 //

@@ -52,8 +52,10 @@ func retainedMessage(topic, payload string, qos byte) *mqtt.Publish {
 func TestWeakEntriesSampleIsWritten(t *testing.T) {
 	dir, o := writes(t), weakEntriesNode(t)
 	n := o.c.Nodes[0]
-	check(t, n.Launch("--set", "raft.snapshot_after=16KiB"))
-	n.WaitReady(t)
+	n.Start(t)
+	fillAwaitedShare(t, o, inSnapshot, "--set", "raft.snapshot_after=16KiB")
+	fillSuspensions(t, o, inSnapshot)
+	fillRetries(t, o, inSnapshot)
 	fillFences(t, n, inSnapshot, fencedTopics)
 	fillRestoredStream(t, o, inSnapshot)
 	fillWeakEntries(t, n, inSnapshot)
@@ -61,6 +63,9 @@ func TestWeakEntriesSampleIsWritten(t *testing.T) {
 	o.run(t, "cluster", "backup", absolute(t, dir, "cluster.backup"))
 	n.Stop(t)
 	n.Start(t) // with the default distance between snapshots
+	fillAwaitedShare(t, o, inLog)
+	fillSuspensions(t, o, inLog)
+	fillRetries(t, o, inLog)
 	fillFences(t, n, inLog, 1)
 	fillRestoredStream(t, o, inLog)
 	fillOverdueJob(t, o)
@@ -82,10 +87,11 @@ func fillFences(t *testing.T, n *harness.Node, name string, topics int) {
 	check(t, d.Close())
 }
 
-// fillWeakEntries leaves a connected session with a backlog at QoS 1, and retained QoS 0 messages behind it.
+// fillWeakEntries leaves two connected sessions with a backlog at QoS 1, and retained QoS 0 messages behind it.
 func fillWeakEntries(t *testing.T, n *harness.Node, name string) {
 	t.Helper()
 	connect(t, n, name+"-backend", idle).subscribe(t, name+"/status/#", 1)
+	connect(t, n, name+"-follower", idle).subscribe(t, name+"/status/#", 1)
 	d := connect(t, n, name+"-fleet")
 	for i, payload := range numbers(0, backlog+weakEntries) {
 		qos := byte(0)
@@ -156,11 +162,14 @@ func fillRestoredStream(t *testing.T, o *operator, name string) {
 	o.run(t, "cluster", "restore", backup, "--stream", name, "--as", name+"-copy", "--yes")
 }
 
-// verifyFormat18 first publishes to the queue, which would drop its oldest messages if the weak entries counted.
+// verifyFormat18 publishes to the backend's queue before reading it. That queue
+// would drop its oldest messages if the weak entries counted.
 func verifyFormat18(t *testing.T, o *operator, name string) {
 	t.Helper()
 	n := o.c.Nodes[0]
 	o.run(t, "cluster", "verify", "--deep")
+	verifyWaiting(t, o, name)
+	verifyOrder(t, o, name)
 	var copied view.Stream
 	check(t, json.Unmarshal([]byte(o.run(t, "stream", "show", name+"-copy", "-o", "json")), &copied))
 	if p := copied.PartitionList[0]; p.FirstPosition < 1e15 || p.Messages != 2 {
