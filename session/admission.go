@@ -152,6 +152,9 @@ func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 // paceQoS0 makes a client with a backlog share the CPU.
 func (c *Conn) paceQoS0(size int) {
 	in, backlog := &c.inbound, (c.reader.codec.Buffered()+len(c.reader.early))/min(size, pacedBytes)
+	if size > mqtt.StageFrom { // nothing is buffered behind it
+		backlog = max(backlog, pacedBacklog)
+	}
 	if backlog >= pacedBacklog && time.Duration(uint32(in.now()/1e3)-in.pacedAt)*time.Microsecond > admission.PaceInterval {
 		in.cfg.Admission.PaceClient(c.params.ident.Tenant, backlog)
 		in.pacedAt = uint32(in.now() / 1e3)

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -159,6 +160,8 @@ type Config struct {
 	// Lack says why this node can serve no client at the moment. A CONNECT is
 	// held while it does. It must not block. Default nil, and a nil error: it can.
 	Lack func() error
+	// MemoryWait returns what a large publish must wait for before it is read, or nil. It must not block. Default nil.
+	MemoryWait func() func(context.Context) error
 	// Admission makes clients wait while the node is overloaded. Default nil: no client waits.
 	Admission *admission.Controller
 }

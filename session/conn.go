@@ -56,6 +56,9 @@ func newConn(s *Server, nc net.Conn, meta Meta) *Conn {
 	c.scheduler = scheduler{deps: &c.deps, sender: &c.sender, writer: &c.writer, reviewer: c}
 	c.inbound = inbound{deps: &c.deps, writer: &c.writer}
 	c.reader.init(&c.deps, &c.keepAlive)
+	if s.cfg.Ledger.Input.Limit > 0 {
+		c.reader.codec.SetStager((*stager)(c))
+	}
 	c.followMoves()
 	return c
 }
@@ -93,6 +96,7 @@ func (c *Conn) serve() {
 		c.finish()
 		return
 	}
+	c.endPacket()
 	if p, ok := c.deps.nc.(parker); ok {
 		p.AllowParking()
 	}
@@ -119,6 +123,7 @@ func (c *Conn) finish() {
 	defer c.srv.wg.Done()
 	defer func() { _ = c.deps.nc.Close() }() // whatever happens before
 	defer c.deps.guard("teardown")
+	defer c.endPacket()
 	c.teardown()
 }
 

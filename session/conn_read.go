@@ -26,6 +26,7 @@ func (c *Conn) readLoop() (quiet bool) {
 		}
 		if n++; !c.reader.codec.Ready() || n >= flushEvery {
 			n = 0
+			c.inbound.forgetMessage()
 			c.beforeWait()
 		}
 		polling := c.inbound.waiting != nil
@@ -33,6 +34,7 @@ func (c *Conn) readLoop() (quiet bool) {
 		if c.life.isEnding() {
 			if err == nil {
 				c.handleBacklog(p)
+				c.endPacket()
 			}
 			return false
 		}
@@ -47,7 +49,8 @@ func (c *Conn) readLoop() (quiet bool) {
 			return false
 		}
 		c.countPacket(p)
-		if !c.handle(p) {
+		ok := c.handle(p)
+		if c.endPacket(); !ok {
 			return false
 		}
 	}
@@ -205,37 +208,36 @@ func (c *Conn) onPublish(p *mqtt.Publish) bool {
 	}
 	size := c.reader.codec.Size()
 	if !c.inbound.followsWaiting(p) {
-		if waits, ok := c.admitAndPublish(p, size); !waits {
+		large, _ := c.reader.codec.Stage().(*largePacket)
+		if waits, ok := c.admitAndPublish(p, size, large); !waits {
 			return ok
 		}
 	}
 	return c.setAside(waitingPublish{Publish: p, size: size})
 }
 
-// admitAndPublish handles a publish, unless that is valid and waits for disk space. ok is false if the reader must stop.
-func (c *Conn) admitAndPublish(p *mqtt.Publish, size int) (waits, ok bool) {
-	if !c.awaitCapacity(p, size) {
+// admitAndPublish handles a publish, unless that is valid and waits for disk space. large is its reservation, or
+// nil. ok is false if the reader must stop.
+func (c *Conn) admitAndPublish(p *mqtt.Publish, size int, large *largePacket) (waits, ok bool) {
+	if !c.awaitCapacity(p, size, large != nil) {
 		c.handleBacklog(p)
 		return false, false
 	}
 	in := &c.inbound
-	if p.Content != nil {
-		defer func() { in.msg.Content = nil }() // an idle connection must not keep the file of its last payload
-	}
 	switch valid, ok := in.check(p, size); {
 	case !valid:
 		return false, ok
 	case !in.lacksSpace(&in.msg) || in.isRetransmission(p):
-		return false, in.publish(p, size)
+		return false, in.publish(p, size, large)
 	case in.params.meta.device != nil: // it waits by itself, because it retransmits a publish that gets no reply
 		return false, in.refuse(p, &refusal{code: mqtt.QuotaExceeded, label: refusedDiskLow})
 	}
 	return true, true
 }
 
-// awaitCapacity waits for the window, the work budget, the rate limits and admission. It returns false if the
-// connection is closing.
-func (c *Conn) awaitCapacity(p *mqtt.Publish, size int) bool {
+// awaitCapacity waits for the window, the work budget, the rate limits unless the publish has been paced, and
+// admission. It returns false if the connection is closing.
+func (c *Conn) awaitCapacity(p *mqtt.Publish, size int, paced bool) bool {
 	in := &c.inbound
 	if p.QoS > 0 && !in.waitWindow() {
 		return false
@@ -245,6 +247,9 @@ func (c *Conn) awaitCapacity(p *mqtt.Publish, size int) bool {
 	}
 	if in.mustWaitForBudget() && !c.throttle(in.waitBudget) {
 		return false
+	}
+	if paced {
+		return c.admitPublish(p, size)
 	}
 	if wait := in.paceClient(size); wait != nil && !c.throttle(wait) {
 		return false

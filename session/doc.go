@@ -28,7 +28,8 @@
 // Conn dispatches packets, and runs CONNECT, SUBSCRIBE and the teardown. The rest is in its components, each in the
 // files of its name. A component uses those after it in this list, and reaches the others only through an interface.
 //
-//   - reader turns the socket's input into packets, and updates the connection's keepalive.Entry.
+//   - reader turns the socket's input into packets, and updates the connection's keepalive.Entry. A largePacket
+//     (input.go) holds the memory of a packet above 16 KiB.
 //   - inbound admits or refuses publishes, acknowledges them in order, and applies backpressure.
 //   - scheduler chooses among the inbox, the local queue, streams and retained messages. Its goroutine is the pump.
 //   - sender is the only way to send a PUBLISH, and owns the in-flight window and the open jobs.
@@ -61,6 +62,7 @@
 //     A recheck or a reader with several requests starts up to 15 more, and waits for them.
 //   - One per connection that waits for a rate limit or disk space while the reader answers pings. The reader waits for it
 //     to exit.
+//   - One per connection while its slow large packet moves to a file. The reader waits for it.
 //   - One per Consumer, which discards what the server writes to its session. It ends with the session, and is not
 //     counted.
 //   - The keep-alive timer wheel: one per server while any connection has a keep-alive.

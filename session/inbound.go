@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"sync/atomic"
 	"time"
@@ -138,8 +139,9 @@ func (in *inbound) isRetransmission(p *mqtt.Publish) bool {
 	return p.QoS == 2 && in.ids.Holds(p.PacketID) && !isLost(p.Content)
 }
 
-// publish passes a PUBLISH that has passed check to the cluster. It returns false if the reader must stop.
-func (in *inbound) publish(p *mqtt.Publish, size int) bool {
+// publish passes a PUBLISH that has passed check to the cluster. large is its reservation, or nil. It returns false if
+// the reader must stop.
+func (in *inbound) publish(p *mqtt.Publish, size int, large *largePacket) bool {
 	m := &in.msg
 	if p.QoS > 0 && isLost(p.Content) { // the client still has the payload, and resends it
 		in.report.publishFailed(refusedDiskLow)
@@ -173,12 +175,16 @@ func (in *inbound) publish(p *mqtt.Publish, size int) bool {
 	} else if m.ViaShard || work > 0 {
 		done = in.chargeQoS0(work, m.ViaShard)
 	}
+	ctx := in.life.ctx
+	if done = in.untilRetained(m, done); large != nil {
+		ctx, done = large.untilOutcome(done)
+	}
 	// For a persistent session, the cluster keeps a QoS 2 packet ID until PUBREL, so that the client can finish
 	// the exchange on another node. For a clean session, only the connection remembers it.
-	if done = in.untilRetained(m, done); p.QoS == 2 && in.params.durable {
-		in.receive(p.PacketID, m, done)
+	if p.QoS == 2 && in.params.durable {
+		in.receive(ctx, p.PacketID, m, done)
 	} else {
-		in.spans.publish(in.life.ctx, in.params.gate.Publish, in.params.ident.Tenant, m, done)
+		in.spans.publish(ctx, in.params.gate.Publish, in.params.ident.Tenant, m, done)
 	}
 	return true
 }
@@ -190,12 +196,12 @@ func (in *inbound) viaShard(p *mqtt.Publish) bool {
 
 // receive passes on a QoS 2 message of a persistent session. Before MQTT 5 the client resends a refused message, so
 // the shard must also refuse those that are already on their way behind it (I4).
-func (in *inbound) receive(pid uint16, m *command.Message, done func(Outcome)) {
+func (in *inbound) receive(ctx context.Context, pid uint16, m *command.Message, done func(Outcome)) {
 	if in.params.version != mqtt.V5 && in.lastReceived != pid && !planted("publish-after-refusal") {
 		m.Follows = in.lastReceived
 	}
 	in.lastReceived = pid
-	in.be.Publisher.Receive(in.life.ctx, in.params.ref, pid, m, done)
+	in.be.Publisher.Receive(ctx, in.params.ref, pid, m, done)
 }
 
 // fillMessage sets m to the message of a PUBLISH, whose slices it shares.
@@ -206,6 +212,11 @@ func (n *node) fillMessage(m *command.Message, from *connParams, p *mqtt.Publish
 	now := n.cfg.Clock().UnixMilli()
 	m.IdleMS = uint16(min(max(now-cmp.Or(m.PublishedAt, now), 0), math.MaxUint16))
 	m.PublishedAt = now
+}
+
+// forgetMessage drops the references to the last publish, so that an idle connection keeps no buffer and no file.
+func (in *inbound) forgetMessage() {
+	in.msg.Topic, in.msg.Payload, in.msg.Props, in.msg.Content = nil, nil, nil, nil
 }
 
 // confirmResent handles a QoS 2 PUBLISH whose packet id the session holds from an earlier connection, and

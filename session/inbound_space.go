@@ -31,6 +31,7 @@ type waitingPublish struct {
 	size int // on the wire
 	// answered is set for the answer to a job. That takes effect at once, and only its acknowledgement waits.
 	answered chan Outcome
+	shelved  Spool // has the payload, or is nil; see shelve
 }
 
 func (p *waitingPublish) cost() int64 { return int64(p.size + len(p.Topic) + waitingOverhead) }
@@ -86,6 +87,8 @@ func (c *Conn) setAside(p waitingPublish) bool {
 		return true
 	}
 	p.Publish = p.Clone()
+	in.shelve(&p)
+	c.endPacket()
 	w.list = append(w.list, p)
 	in.countWaiting(&p, 1)
 	for in.waitingFull() {
@@ -190,8 +193,11 @@ func (c *Conn) releaseWaiting() bool {
 
 // continuePublish is admitAndPublish for a publish that has waited.
 func (c *Conn) continuePublish(p *waitingPublish) (waits, ok bool) {
+	if p.answered == nil && p.size > mqtt.StageFrom && c.srv.cfg.Ledger.Input.Limit > 0 {
+		return c.continueLarge(p)
+	}
 	if p.answered == nil {
-		return c.admitAndPublish(p.Publish, p.size)
+		return c.admitAndPublish(p.Publish, p.size, nil)
 	}
 	done, ok := c.reserveAnswer(p.Publish)
 	if done != nil {

@@ -66,8 +66,7 @@ func (rd *reader) next(polling bool) (mqtt.Packet, error) {
 		return rd.codec.Next()
 	}
 	since := rd.now()
-	rd.keepAlive.BeginWait(since) // a parked reader resumes its earlier wait
-	rd.life.listened.start(since)
+	rd.beginWait(since)
 	p, err := rd.codec.Next()
 	if !errors.Is(err, socket.ErrQuiet) && (!polling || !isTimeout(err)) {
 		rd.endWait()
@@ -76,6 +75,12 @@ func (rd *reader) next(polling bool) (mqtt.Packet, error) {
 		rd.waited += rd.now() - max(since, lost)
 	}
 	return p, err
+}
+
+// beginWait notes that the reader waits for input. A parked reader resumes its earlier wait.
+func (rd *reader) beginWait(now int64) {
+	rd.keepAlive.BeginWait(now)
+	rd.life.listened.start(now)
 }
 
 // endWait notes that the reader is busy, if it has been waiting for input.

@@ -104,7 +104,7 @@ func (w *watcher) run() {
 		blocked = w.now()-began > int64(probeTime) // a short read proves nothing: TLS returns one record at a time
 		ahead.ended = err != nil && !isTimeout(err)
 	}
-	if len(w.early) < aheadBytes || w.onInput == nil || w.params.keepAliveS == 0 || w.params.meta.device != nil {
+	if len(w.early) < aheadBytes || w.onInput == nil || w.params.hiddenPingInterval() == 0 {
 		w.hiddenPingAt = 0
 		return
 	}
@@ -123,7 +123,7 @@ func (w *watcher) inspect(ahead *lookahead) {
 // answerHiddenPings sends a PINGRESP each time that overload has kept the read-ahead full for a third of the
 // keep-alive, or for 10 s. A PINGREQ may be further back, and its client would otherwise close the connection.
 func (w *watcher) answerHiddenPings() {
-	interval := int64(min(time.Duration(w.params.keepAliveS)*time.Second/3, 10*time.Second))
+	interval := int64(w.params.hiddenPingInterval())
 	for {
 		if now := w.now(); now >= w.hiddenPingAt {
 			if w.hiddenPingAt != 0 {

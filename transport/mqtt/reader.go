@@ -5,7 +5,7 @@ import "io"
 // Reader decodes packets from a stream. While it waits for a packet it holds
 // less than 1 KiB; it borrows larger buffers from Limits.Buffers while data
 // comes faster or packets are larger, never more than twice the bytes that have
-// arrived for a packet, or 16 KiB.
+// arrived for a packet, or 16 KiB. A Stager can take over the larger packets.
 type Reader struct {
 	src io.Reader
 	lim Limits
@@ -21,9 +21,13 @@ type Reader struct {
 	// filled: the last Read filled all the room that it was given, so more is
 	// likely to wait in the source.
 	filled bool
-	size   int
-	err    *Error
-	spool  *spooling // nil unless a payload is on its way past the buffer
+	// discarding: see DiscardSpooled.
+	discarding bool
+	size       int
+	err        *Error
+	spool      *spooling // nil unless a packet is on its way past the buffer
+	stager     Stager
+	stage      Stage // of the current packet, or nil
 
 	// Reused packets of the hot types. One packet is valid at a time, so one
 	// ack serves all four types.
@@ -64,7 +68,7 @@ func (r *Reader) Buffered() int { return r.w - r.r }
 // Unread returns the bytes that Buffered counts. They are valid until the next call of Next, and must not be changed.
 func (r *Reader) Unread() []byte { return r.buf[r.r:r.w:r.w] }
 
-// Unspooled returns how many bytes of a spooled payload the source still owes, after Next has failed with a timeout.
+// Unspooled returns how many bytes of a spooled or staged packet the source still owes, after Next has failed with a timeout.
 // They precede the next packet.
 func (r *Reader) Unspooled() int {
 	if r.spool == nil {
@@ -98,7 +102,9 @@ func (r *Reader) Next() (Packet, error) {
 	if r.err != nil {
 		return nil, r.err
 	}
-	r.pub.Content = nil // an idle connection must not keep the file of its last payload
+	if r.stage != nil && r.spool == nil {
+		r.Release()
+	}
 	for {
 		if r.spool != nil {
 			return r.endSpool()
@@ -107,7 +113,7 @@ func (r *Reader) Next() (Packet, error) {
 		if err != nil {
 			return nil, r.refuse(err)
 		}
-		if total > 0 && r.spools(r.buf[r.r], total) {
+		if total > 0 && (r.stages(r.buf[r.r], total) || r.spools(r.buf[r.r], total)) {
 			if err := r.beginSpool(hdr, total); err != nil {
 				return nil, err
 			}
@@ -195,6 +201,7 @@ func (r *Reader) checkFirst(first byte) *Error {
 // fill reads once. want is the least number of bytes from r.r on that the next
 // step needs.
 func (r *Reader) fill(want int) error {
+	r.forget()
 	switch {
 	case r.r == r.w:
 		r.r, r.w = 0, 0

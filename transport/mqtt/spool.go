@@ -20,24 +20,33 @@ type Reserver interface {
 // spoolBuffer is what passes through memory at a time, in bytes.
 const spoolBuffer = 32 << 10
 
-// spooling is a PUBLISH whose payload is on its way into a Spool.
+// spooling is a packet on its way past the buffer. Its first bytes may go to a Stage, and its payload into a Spool.
 type spooling struct {
-	to         Spool
-	size, left int // bytes, and how many are still to come
+	first      byte
+	hdr        int   // the size of the fixed header
+	to         Spool // nil unless the payload is spooled
+	size       int   // of a spooled payload
+	left, kept int   // the bytes that are still to come, and those of them for the Stage
 }
 
+func (s *spooling) qos() byte { return s.first >> 1 & 3 }
+
 // DiscardSpooled makes the reader discard the payloads that it would spool from now on. Their Content is unreadable.
+// Of a PUBLISH that it would stage, it keeps only the QoS. It no longer calls the Stager.
 func (r *Reader) DiscardSpooled() {
-	if r.lim.Spool != nil {
+	if r.discarding = true; r.lim.Spool != nil {
 		r.lim.Spool = func() (Spool, error) { return discard{}, nil }
 	}
 }
 
-// discard is a Spool that keeps nothing.
+// discard is a Spool and a Stage that keeps nothing.
 type discard struct{}
 
 func (discard) Write(p []byte) (int, error)       { return len(p), nil }
 func (discard) ReadAt([]byte, int64) (int, error) { return 0, io.ErrUnexpectedEOF }
+func (discard) Add([]byte)                        {}
+func (discard) End() ([]byte, error)              { return nil, io.ErrUnexpectedEOF }
+func (discard) Close()                            {}
 
 // spools tells whether the payload of a packet goes into a Spool.
 func (r *Reader) spools(first byte, total int) bool {
@@ -70,59 +79,75 @@ func publishHead(b []byte, hdr int, v Version) (n int, known bool) {
 	return n + w + int(props), true
 }
 
-// beginSpool takes the bytes before the payload, and what has come of that. It reads more if those are not
-// all there.
+// beginSpool takes what has come of a packet that is staged or whose payload is spooled. It reads more if it
+// first needs the bytes before the payload.
 func (r *Reader) beginSpool(hdr, total int) error {
-	b := r.buf[r.r:r.w]
-	head, known := publishHead(b, hdr, r.ver)
-	head = min(head, total)
+	b := r.buf[r.r:min(r.w, r.r+total)]
+	head, known, spooled := total, true, r.spools(b[0], total)
+	if spooled {
+		head, known = publishHead(b, hdr, r.ver)
+		head = min(head, total)
+	}
 	if head > int(r.whole()) {
 		return r.refuse(tooLarge(r.ver))
 	}
-	if !known || len(b) < head {
+	kept := 0
+	if known && r.stages(b[0], head) {
+		kept = head
+	} else if !known || len(b) < head {
 		return r.fill(head)
 	}
-	if _, err := r.decode(b[:head:head], hdr); err != nil {
-		return err
+	r.forget()
+	s := &spooling{first: b[0], hdr: hdr, size: total - head, left: total, kept: kept}
+	if r.stages(b[0], total) {
+		if err := r.beginStage(s); err != nil {
+			return err
+		}
 	}
-	to, err := r.lim.Spool()
-	if err != nil {
-		return err
+	come := b
+	if kept == 0 {
+		if _, err := r.decode(b[:head:head], hdr); err != nil {
+			return err
+		}
+		come, s.left = b[head:], s.size
 	}
-	if res, ok := to.(Reserver); ok {
-		res.Reserve(total - head)
+	if spooled {
+		to, err := r.lim.Spool()
+		if err != nil {
+			r.Release()
+			return err
+		}
+		if res, ok := to.(Reserver); ok {
+			res.Reserve(s.size)
+		}
+		s.to = to
 	}
-	r.size = total
-	r.spool = &spooling{to: to, size: total - head, left: total - head}
-	come := b[head:min(total, len(b))]
-	r.r += head + len(come)
-	return r.spool.write(come)
+	r.size, r.spool = total, s
+	r.r += len(b)
+	return r.pass(come)
 }
 
-func (s *spooling) write(b []byte) error {
+// pass gives the next bytes of the packet to its Stage or its Spool.
+func (r *Reader) pass(b []byte) error {
+	s := r.spool
+	s.left -= len(b)
+	if n := min(s.kept, len(b)); n > 0 {
+		r.stage.Add(b[:n])
+		s.kept, b = s.kept-n, b[n:]
+	}
 	if len(b) == 0 {
 		return nil
 	}
 	_, err := s.to.Write(b)
-	s.left -= len(b)
 	return err
 }
 
-// endSpool reads the rest of the payload past the read buffer, which still has the topic.
-func (r *Reader) endSpool() (Packet, error) {
-	b := r.lim.Buffers.get(spoolBuffer)
-	defer r.lim.Buffers.put(b)
+// endSpool reads the rest of the packet past the read buffer, which may still have the topic.
+func (r *Reader) endSpool() (p Packet, err error) {
 	s := r.spool
 	for idle := 0; s.left > 0; {
-		n, err := r.src.Read(b.b[:min(len(b.b), s.left)])
-		if werr := s.write(b.b[:n]); werr != nil {
-			return nil, werr
-		}
-		switch {
-		case s.left == 0:
-		case err == io.EOF:
-			return nil, io.ErrUnexpectedEOF
-		case err != nil:
+		n, err := r.passMore()
+		if err != nil {
 			return nil, err
 		}
 		if idle++; n > 0 {
@@ -131,7 +156,32 @@ func (r *Reader) endSpool() (Packet, error) {
 			return nil, io.ErrNoProgress
 		}
 	}
-	r.spool = nil
-	r.pub.Content, r.pub.ContentSize = s.to, s.size
-	return &r.pub, nil
+	if r.filled = false; r.stage == nil {
+		r.spool, p = nil, &r.pub
+	} else if p, err = r.endStage(s); err != nil {
+		return nil, err
+	}
+	if s.to != nil {
+		r.pub.Content, r.pub.ContentSize = s.to, s.size
+	}
+	return p, nil
+}
+
+// passMore reads once. A slow sender gets a small buffer, because it holds that for long.
+func (r *Reader) passMore() (int, error) {
+	s, size := r.spool, firstBuffer
+	if r.filled {
+		size = spoolBuffer
+	}
+	b := r.lim.Buffers.get(size)
+	defer r.lim.Buffers.put(b)
+	n, err := r.src.Read(b.b[:min(size, s.left)])
+	r.filled = n >= firstBuffer
+	if werr := r.pass(b.b[:n]); werr != nil || s.left == 0 {
+		return n, werr
+	}
+	if err == io.EOF {
+		return n, io.ErrUnexpectedEOF
+	}
+	return n, err
 }

@@ -1,5 +1,7 @@
 package resource
 
+import "context"
+
 // SmallInput is the size in bytes up to which a packet or a request needs no reservation. A connection may always
 // buffer that much, so small input never waits for large input.
 const SmallInput = 16 * kib
@@ -36,3 +38,14 @@ func NewLedger(input, deliveries, stored int64) *Ledger {
 	d.Buffers.Limit, d.Reserve.Limit, d.Live.Limit = deliveries/8*5, deliveries/8, deliveries/4
 	return l
 }
+
+type reservationKey struct{}
+
+// WithReservation marks work that holds a reservation of input. Such work must not wait for memory, because only its
+// end frees what it holds.
+func WithReservation(ctx context.Context) context.Context {
+	return context.WithValue(ctx, reservationKey{}, true)
+}
+
+// HasReservation reports whether ctx descends from a result of WithReservation.
+func HasReservation(ctx context.Context) bool { return ctx.Value(reservationKey{}) != nil }

@@ -15,6 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/fitness"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -159,9 +160,9 @@ func (v *Verdict) Refused(done func(session.Outcome)) bool {
 
 // Judge decides about a publish of a client. It waits while the memory is
 // short, which keeps the reader of the connection from taking more in. The deletion of a retained message
-// does not wait, because it frees memory. For QoS 1 and 2, the caller has checked LacksSpace.
+// does not wait, because it frees memory, and neither does a message with a reservation. For QoS 1 and 2, the caller has checked LacksSpace.
 func (l *Guard) Judge(ctx context.Context, tenant string, m *command.Message) Verdict {
-	if l.memory.active.Load() && !l.deletes(ctx, tenant, m) {
+	if l.memory.active.Load() && !resource.HasReservation(ctx) && !l.deletes(ctx, tenant, m) {
 		if err := l.wait(ctx); err != nil {
 			return Verdict{err: err, reason: local.DropMemoryHigh}
 		}
@@ -216,6 +217,14 @@ func (l *Guard) refuse(m *command.Message, reason string) Verdict {
 
 // Reason returns the label of the limit for which a publish is refused or not retained.
 func (v *Verdict) Reason() string { return v.reason }
+
+// MemoryWait returns what a publisher must wait for while the memory is short, and otherwise nil.
+func (l *Guard) MemoryWait() func(context.Context) error {
+	if !l.MemoryShort() {
+		return nil
+	}
+	return l.wait
+}
 
 // wait returns when the memory is no longer short.
 func (l *Guard) wait(ctx context.Context) error {

@@ -266,3 +266,41 @@ func TestPausedQoS0MessagesAreCountedWhenTheirConnectionEnds_E2(t *testing.T) {
 		}
 	})
 }
+
+func TestMemoryHighLetsReservedInputFinish(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		var g gauges
+		cfg := clustertest.Config(t, t.TempDir())
+		cfg.Limits = g.config()
+		n, _ := clustertest.StartCounted(t, cfg)
+		pub := clustertest.Dial(t, n, "pub", true, nil)
+		answers := make(chan error, 2)
+		publish := func() {
+			_, err := pub.Publish(t.Context(), &mqtt.Publish{Topic: []byte("a"), QoS: 1, Payload: make([]byte, 100_000)})
+			answers <- err
+		}
+		input := &n.Ledger.Input
+		input.Add(int(input.Limit))
+		go publish()
+		clustertest.WaitFor(t, 5*time.Second, "the packet to wait for its reservation", func() string {
+			if input.Waiting() == 0 {
+				return "not yet"
+			}
+			return ""
+		})
+		g.memory.Store(1001)
+		waitAlarm(t, n, "memory_high", true)
+		input.Release(int(input.Limit))
+		if err := <-answers; err != nil {
+			t.Fatal(err)
+		}
+		go publish()
+		if time.Sleep(5 * time.Second); len(answers) != 0 || input.Used() != 0 {
+			t.Fatalf("during the pause, a new publish got %d answers and %d bytes", len(answers), input.Used())
+		}
+		g.memory.Store(0)
+		if err := <-answers; err != nil {
+			t.Fatal(err)
+		}
+	})
+}

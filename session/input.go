@@ -1,0 +1,248 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+const (
+	// inputCopies is how often a large packet counts: as itself, as a command, in a Raft entry and in the log's cache.
+	inputCopies = 4
+	// slowInput is how long a packet may take to arrive before it has to give way to others.
+	slowInput = 250 * time.Millisecond
+)
+
+// errNoRoom ends a connection whose packet had to leave the memory, and was then discarded.
+var errNoRoom = errors.New("the node has neither memory nor disk space for a large packet")
+
+// inputBuffer holds a packet of medium size. Those can be so frequent that allocating them would be slow.
+type inputBuffer [inputCopies * mqtt.StageFrom]byte
+
+var inputBuffers = sync.Pool{New: func() any { return new(inputBuffer) }}
+
+// largePacket is the reservation of one packet in the ledger's account of input, and holds its bytes. It implements
+// mqtt.Stage. DESIGN.md describes the rules.
+type largePacket struct {
+	mqtt.Large
+	conn *Conn
+	// turn is a semaphore for the fields below, which the reader shares with the timer. A mutex cannot be held across I/O.
+	turn     chan struct{}
+	timer    *time.Timer // nil unless the packet is arriving
+	deferred bool        // there was no disk space when it first had to give way
+	reserved int
+	buf      []byte
+	pooled   *inputBuffer // of buf, or nil
+	file     Spool        // has the bytes while nothing is reserved; nil if there is no room for them
+}
+
+func newLargePacket(c *Conn, p mqtt.Large) *largePacket {
+	return &largePacket{Large: p, conn: c, turn: make(chan struct{}, 1)}
+}
+
+func (l *largePacket) lock()   { l.turn <- struct{}{} }
+func (l *largePacket) unlock() { <-l.turn }
+
+// stager is a Conn as the mqtt.Stager of its codec.
+type stager Conn
+
+// Stage implements mqtt.Stager. A publish first passes the waits that can be long, so that it holds no memory in them.
+func (s *stager) Stage(p mqtt.Large) (mqtt.Stage, error) {
+	c := (*Conn)(s)
+	l := newLargePacket(c, p)
+	if p.Type == mqtt.TypePublish && c.params.ref.Epoch != 0 {
+		if err := l.awaitLimits(); err != nil {
+			return nil, err
+		}
+	}
+	if err := l.reserve(); err != nil {
+		return nil, err
+	}
+	l.lock()
+	defer l.unlock()
+	l.timer = time.AfterFunc(slowInput, l.giveWay)
+	return l, nil
+}
+
+// awaitLimits waits for the rate limits, and while the node's memory is above its high watermark.
+func (l *largePacket) awaitLimits() error {
+	in := &l.conn.inbound
+	for _, pace := range []func(int) func() bool{in.paceClient, in.paceTenant} {
+		if wait := pace(l.Size); wait != nil {
+			if err := l.await(func(ctx context.Context) error { wait(); return ctx.Err() }); err != nil {
+				return err
+			}
+		}
+	}
+	if in.cfg.MemoryWait != nil {
+		if wait := in.cfg.MemoryWait(); wait != nil {
+			return l.await(wait)
+		}
+	}
+	return nil
+}
+
+// reserve waits for the packet's memory, and allocates its buffer. A spooled payload passes through memory in parts, so
+// it counts like the largest one that is not spooled.
+func (l *largePacket) reserve() error {
+	input, bytes := &l.conn.srv.cfg.Ledger.Input, inputCopies*max(l.Kept, min(l.Size, command.LargePayload))
+	if !input.TryAcquire(bytes) {
+		if err := l.await(func(ctx context.Context) error { return input.Acquire(ctx, bytes) }); err != nil {
+			return err
+		}
+	}
+	if l.reserved = bytes; l.Kept > 0 && l.Kept <= len(inputBuffer{}) {
+		l.pooled = inputBuffers.Get().(*inputBuffer)
+		l.buf = l.pooled[:0]
+	} else {
+		l.buf = make([]byte, 0, l.Kept)
+	}
+	return nil
+}
+
+func (l *largePacket) await(wait func(context.Context) error) error {
+	if l.Type == mqtt.TypePublish && l.QoS == 0 {
+		l.conn.inbound.beginQoS0Burst()
+	}
+	return l.conn.awaitUnread(wait)
+}
+
+// giveWay moves a packet that is still arriving to a file if others need its memory.
+func (l *largePacket) giveWay() {
+	defer l.conn.deps.guard("input")
+	l.lock()
+	defer l.unlock()
+	cfg := &l.conn.srv.cfg
+	if l.timer == nil {
+		return
+	}
+	if !cfg.Ledger.Input.Full() {
+		l.timer.Reset(slowInput)
+		return
+	}
+	if l.Kept > 0 {
+		file := cfg.spoolFor(l.buf, l.Kept)
+		if (file == nil || isLost(file)) && !l.deferred { // a sender that is merely slow can still finish
+			l.deferred = true
+			l.timer.Reset(cfg.WriteTimeout)
+			return
+		}
+		l.file = file
+	}
+	l.free()
+}
+
+// spoolFor returns a temporary file of size bytes that begins with b, or nil.
+func (c *Config) spoolFor(b []byte, size int) Spool {
+	if c.Spool == nil {
+		return nil
+	}
+	content, err := c.Spool()
+	if err != nil {
+		return nil
+	}
+	if r, ok := content.(mqtt.Reserver); ok {
+		r.Reserve(size)
+	}
+	if _, err := content.Write(b); err != nil {
+		return nil
+	}
+	return content
+}
+
+// Add implements mqtt.Stage.
+func (l *largePacket) Add(b []byte) {
+	l.lock()
+	defer l.unlock()
+	if l.reserved > 0 {
+		l.buf = append(l.buf, b...)
+	} else if l.file != nil {
+		if _, err := l.file.Write(b); err != nil {
+			l.file = nil
+		}
+	}
+}
+
+// stopTimer leaves the packet to the reader alone.
+func (l *largePacket) stopTimer() {
+	l.lock()
+	defer l.unlock()
+	if l.timer != nil {
+		l.timer.Stop()
+		l.timer = nil
+	}
+}
+
+// End implements mqtt.Stage. A packet that has given way waits for memory again.
+func (l *largePacket) End() ([]byte, error) {
+	if l.stopTimer(); l.reserved > 0 {
+		return l.buf, nil
+	}
+	in := &l.conn.inbound
+	if in.life.isEnding() {
+		return nil, errStopped
+	}
+	if err := l.reserve(); err != nil {
+		return nil, err
+	}
+	if l.Kept > 0 && !l.load() {
+		if l.free(); l.Type == mqtt.TypePublish && l.QoS > 0 { // the teardown counts QoS 0
+			in.report.publishFailed(refusedDiskLow)
+		}
+		in.end(causeOf(closeBackend, errNoRoom.Error()))
+		return nil, errNoRoom
+	}
+	return l.buf, nil
+}
+
+// load reads the bytes back from the file, and reports whether they are complete.
+func (l *largePacket) load() bool {
+	if l.file == nil {
+		return false
+	}
+	n, _ := l.file.ReadAt(l.buf[:l.Kept], 0)
+	l.buf, l.file = l.buf[:n], nil
+	return n == l.Kept
+}
+
+// Close implements mqtt.Stage.
+func (l *largePacket) Close() {
+	l.stopTimer()
+	l.free()
+}
+
+func (l *largePacket) free() {
+	if l.pooled != nil {
+		inputBuffers.Put(l.pooled)
+	}
+	l.conn.srv.cfg.Ledger.Input.Release(l.reserved)
+	l.reserved, l.buf, l.pooled = 0, nil, nil
+}
+
+// untilOutcome keeps the memory for the copies of a publish reserved until done is called, unless done is nil. It
+// also returns the context in which the backend gets the publish.
+func (l *largePacket) untilOutcome(done func(Outcome)) (context.Context, func(Outcome)) {
+	ctx := resource.WithReservation(l.conn.life.ctx)
+	if done == nil {
+		return ctx, nil
+	}
+	input, copies := &l.conn.srv.cfg.Ledger.Input, l.reserved/inputCopies*(inputCopies-1)
+	l.reserved -= copies
+	return ctx, func(o Outcome) {
+		input.Release(copies)
+		done(o)
+	}
+}
+
+// endPacket releases the memory of a large packet that has been handled.
+func (c *Conn) endPacket() {
+	if c.reader.codec.Stage() != nil {
+		c.inbound.forgetMessage()
+		c.reader.codec.Release()
+	}
+}

@@ -1,0 +1,102 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
+)
+
+// awaitUnread returns the result of wait, during which the rest of a packet stays in the socket. The keep-alive does
+// not apply meanwhile. Unlike throttle it reads nothing ahead, because thousands of connections may wait at once.
+func (c *Conn) awaitUnread(wait func(context.Context) error) error {
+	rd := &c.reader
+	if c.params.ref.Epoch == 0 { // the client has not logged in
+		ctx, cancel := context.WithDeadline(c.life.ctx, c.params.meta.AcceptedAt.Add(rd.cfg.ConnectTimeout))
+		defer cancel()
+		return wait(ctx)
+	}
+	listening, began := rd.keepAlive.Waiting(), rd.now()
+	rd.endWait()
+	c.inbound.endTurn()
+	c.scheduler.setThrottled(true)
+	defer c.scheduler.setThrottled(false)
+	defer c.answerUnreadPings()()
+	err := wait(c.life.ctx)
+	now := rd.now()
+	if listening {
+		rd.beginWait(now)
+	}
+	if lost := c.life.lost.Load(); lost != 0 { // the wait does not count toward lostReadTimeout
+		c.life.lost.Add(now - max(began, lost))
+		rd.limitWait()
+	}
+	return err
+}
+
+// answerUnreadPings sends a PINGRESP at each hiddenPingInterval until stop is called. The client's PINGREQ can only
+// follow the packet that waits.
+func (c *Conn) answerUnreadPings() (stop func()) {
+	interval := c.params.hiddenPingInterval()
+	if interval == 0 {
+		return func() {}
+	}
+	var timer *time.Timer // guarded by mu; nil after stop
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	timer = time.AfterFunc(interval, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if timer == nil || c.life.isClosing() {
+			return
+		}
+		if timer.Reset(interval); !c.writer.responsesFullLocked() {
+			c.writer.appendLocked(&mqtt.Pingresp{})
+			c.writer.flushLocked()
+		}
+	})
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		timer.Stop()
+		timer = nil
+	}
+}
+
+// hiddenPingInterval returns how often a client whose pings cannot be read gets a PINGRESP, or 0 if it gets none.
+func (cp *connParams) hiddenPingInterval() time.Duration {
+	if cp.meta.device != nil {
+		return 0
+	}
+	return min(time.Duration(cp.keepAliveS)*time.Second/3, 10*time.Second)
+}
+
+// shelve moves the large payload of a publish that waits for disk space to a file, if too many publishes wait. It
+// holds no reservation, because the wait can last for days.
+func (in *inbound) shelve(p *waitingPublish) {
+	limit := in.cfg.Ledger.Input.Limit
+	if limit == 0 || len(p.Payload) <= mqtt.StageFrom || in.waitingBytes.Load() <= max(waitingNode, limit/2) {
+		return
+	}
+	if file := in.cfg.spoolFor(p.Payload, len(p.Payload)); file != nil {
+		p.Content, p.ContentSize, p.Payload, p.shelved = file, len(p.Payload), nil, file
+	}
+}
+
+// continueLarge is admitAndPublish for a large publish that has waited for disk space. It reserves its memory again.
+func (c *Conn) continueLarge(w *waitingPublish) (waits, ok bool) {
+	p, l := *w.Publish, newLargePacket(c, mqtt.Large{Type: mqtt.TypePublish, QoS: w.QoS, Size: w.size})
+	if w.shelved != nil {
+		l.Kept, l.file = p.ContentSize, w.shelved
+	}
+	if l.awaitLimits() != nil || l.reserve() != nil {
+		c.handleBacklog(&p)
+		return false, false
+	}
+	defer l.Close()
+	defer c.inbound.forgetMessage()
+	if l.load() { // a payload that the spool has discarded stays in Content, and is refused as such
+		p.Payload, p.Content, p.ContentSize = l.buf, nil, 0
+	}
+	return c.admitAndPublish(&p, w.size, l)
+}
