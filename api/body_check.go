@@ -121,7 +121,7 @@ func (c *bodyCheck) scalar(s *huma.Schema) {
 	c.decoded += valueBytes
 	token := c.token()
 	var v any
-	if token[0] == '"' && len(token) > maxProblemText && len(s.Enum) == 0 && bytes.IndexByte(token, '\\') < 0 {
+	if s.Type == huma.TypeString && token[0] == '"' && len(token) > maxProblemText && len(s.Enum) == 0 && bytes.IndexByte(token, '\\') < 0 {
 		v = token[1 : len(token)-1] // huma takes bytes for a string, so a payload is not copied
 	} else if json.Unmarshal(token, &v) != nil {
 		c.fail("the number is out of range", nil)

@@ -45,6 +45,7 @@ func TestRefusalsAreShortAndCheap(t *testing.T) {
 		{"/messages", `{"topic":"a","` + long + `":1}`, 422, "unexpected property"},
 		{"/messages", `{"topic":"` + long, 400, "unexpected end"},
 		{"/messages", `{"topic":"a","payload":"` + long + `","properties":{"expiry_s":4294967296}}`, 422, "expiry_s"},
+		{"/effects", `{"changes":"` + long + `"}`, 422, "expected array"},
 		{"/sessions/import", `{"source":"s","entries":` + repeated(`{"number":1}`, 100_000) + `}`, 422, "body.entries"},
 		{"/effects", `{"changes":[{"method":"PUT","path":"/","body":` + repeated(`{}`, 400_000) + `}]}`, 413, "64 MiB"},
 	} {
@@ -55,7 +56,7 @@ func TestRefusalsAreShortAndCheap(t *testing.T) {
 		if resp.StatusCode != c.status || len(raw) > 4<<10 || !strings.Contains(string(raw), c.want) {
 			t.Errorf("%.60s: %d with %d bytes, want %d with %q: %.300s", c.body, resp.StatusCode, len(raw), c.status, c.want, raw)
 		}
-		if taken := after.TotalAlloc - before.TotalAlloc; taken > 12*uint64(len(c.body)) {
+		if taken := after.TotalAlloc - before.TotalAlloc; taken > 16*uint64(len(c.body)) { // the race detector adds a few copies
 			t.Errorf("%.60s: the refusal of %d bytes allocated %d", c.body, len(c.body), taken)
 		}
 	}
