@@ -165,11 +165,17 @@ func TestDeniedMessageThatWasSentFreesItsPacketID_I2(t *testing.T) {
 		c.Close() // the PUBREC is lost
 		settle()
 		r.changeRights(fewer{prefix: "no"})
-		c = r.resumeForever(true)
-		if got := expect[*mqtt.Pubrel](r, c).PacketID; got != id {
-			r.Fatalf("got a PUBREL for %d, want %d", got, id)
+		for range 2 {
+			c = r.resumeForever(true)
+			if got := expect[*mqtt.Pubrel](r, c).PacketID; got != id {
+				r.Fatalf("got a PUBREL for %d, want %d", got, id)
+			}
+			c.Close() // the PUBCOMP is lost, and the message must not come again when the rule is reverted
+			settle()
+			r.changeRights(fewer{prefix: "other"})
 		}
-		c.MustSend(r.T, &mqtt.Pubcomp{PacketID: id})
+		c = r.resumeForever(true)
+		c.MustSend(r.T, &mqtt.Pubcomp{PacketID: expect[*mqtt.Pubrel](r, c).PacketID})
 		c.ExpectNothing(r.T, time.Second)
 		if s, _ := r.cl.Session("c"); len(s.Inbox) > 0 {
 			r.Errorf("the session still has the entries %v", s.Inbox)

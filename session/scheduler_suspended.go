@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -148,18 +149,24 @@ func (sc *scheduler) passOverLocked(d *Delivery, floor uint64) (kept, waits bool
 	return false, sc.matchesSuspendedLocked(d) && (sc.subscribing || !sc.reviewedLocked(rights, false))
 }
 
-// mayHoldPacketID reports whether the client may have received an entry and wait for its PUBREL. The entry of a shared
-// subscription returns to that subscription instead.
-func mayHoldPacketID(d *Delivery) bool {
-	return d.QoS == 2 && (d.Withheld || d.Dup && !d.Shared && !d.Msg.Job)
+// mayHoldPacketID reports whether the client may have received an entry and wait for its PUBREL. A job, and an oversized
+// entry of a shared subscription, return to their queue instead.
+func mayHoldPacketID(d *Delivery, why dropReason) bool {
+	return d.QoS == 2 && (d.Withheld || d.Dup && !d.Msg.Job && (!d.Shared || why != dropTooLarge))
 }
 
-// releaseDroppedLocked drops a QoS 2 entry whose packet ID the client may hold, and sends its PUBREL. The PUBCOMP
-// finishes the entry. It returns false if the entry must wait.
-func (sc *scheduler) releaseDroppedLocked(o *outgoing, why dropReason) bool {
-	if sc.sender.win.Free() == 0 || sc.sender.resendPubrelLocked(o.entry.Seq) {
+// releaseDroppedLocked drops a QoS 2 entry whose packet ID the client may hold, as if its PUBREC had come. The PUBREL
+// follows the commit, because a later connection must not send the entry again. It returns false if the entry must wait.
+func (sc *scheduler) releaseDroppedLocked(o *outgoing, why dropReason, ack *pageAck) bool {
+	s := sc.sender
+	if s.win.Free() == 0 {
 		return false
 	}
+	pid, err := s.win.Resume(o.entry.Seq)
+	if s.packetIDsExhausted = errors.Is(err, qos.ErrSpan); err != nil {
+		return false
+	}
+	ack.Received, ack.releases = append(ack.Received, o.entry.Seq), append(ack.releases, s.rels.Add(release{pid: pid}))
 	sc.report.enteredLocked()
 	sc.report.finishedLocked(o, why)
 	return true
