@@ -186,7 +186,7 @@ func (s *Shard) loadRestored(c *command.Restore) command.ResultCode {
 	saved := s.settings
 	s.applied, s.check, s.settings = own.applied, own.check, own.settings
 	pause, jump := s.restoreClock(c, own.clock)
-	if s.lastEpoch = max(own.lastEpoch, s.lastEpoch); saved.FeatureLevel >= levelWeakEntries {
+	if s.lastEpoch = max(own.lastEpoch, s.lastEpoch); max(saved.FeatureLevel, own.settings.FeatureLevel) >= levelWeakEntries {
 		s.lastEpoch += restoreEpochStep
 	}
 	if c.KeepOrigin { // gateways and the leader's pump remember what this shard has originated before: no number comes again
