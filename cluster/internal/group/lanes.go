@@ -15,7 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
-// OutcomeLimit returns the maximum time that a caller waits for an outcome (I26). With a witness it outlasts the
+// OutcomeLimit returns how long a caller waits for a shard that makes no progress (I26). With a witness it outlasts the
 // automatic promotion of a site, which begins only after a lease has expired and the control group has a leader.
 func (gs *Set) OutcomeLimit() time.Duration {
 	if v := gs.View(); setting.Sites(v) != nil && setting.FailoverAuto(v) && placement.Witness(v) != "" {

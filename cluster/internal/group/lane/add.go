@@ -41,9 +41,9 @@ func (l *Lane) lockWithRoom(ctx context.Context) error {
 	return err
 }
 
-// awaitSpaceLocked waits until the lane has capacity or the timeout expires. It releases the lock while it
-// waits.
-func (l *Lane) awaitSpaceLocked(ctx context.Context, timeout time.Duration) error {
+// awaitSpaceLocked waits until the lane has capacity or the timeout expires. With patient, the timeout starts again
+// whenever a batch completes. It releases the lock while it waits.
+func (l *Lane) awaitSpaceLocked(ctx context.Context, timeout time.Duration, patient bool) error {
 	limit := time.NewTimer(timeout)
 	defer limit.Stop()
 	for l.bytes >= l.Capacity() && l.inc != 0 {
@@ -52,6 +52,9 @@ func (l *Lane) awaitSpaceLocked(ctx context.Context, timeout time.Duration) erro
 		var err error
 		select {
 		case <-space:
+			if patient {
+				limit.Reset(timeout)
+			}
 		case <-limit.C:
 			err = local.ErrNoLeader
 		case <-ctx.Done():
@@ -90,7 +93,7 @@ func (l *Lane) Room(ctx context.Context) error {
 
 func (l *Lane) roomLocked(ctx context.Context) error {
 	if l.bytes >= l.Capacity() && l.inc != 0 {
-		if err := l.awaitSpaceLocked(ctx, l.giveUpAfter); err != nil {
+		if err := l.awaitSpaceLocked(ctx, l.giveUpAfter, true); err != nil {
 			return err
 		}
 	}
@@ -105,7 +108,7 @@ func (l *Lane) OfferWith(ctx context.Context, encode func(dst []byte) []byte, do
 	}
 	l.Mu.Lock()
 	if l.bytes >= l.Capacity() && l.inc != 0 {
-		if l.stuck || l.awaitSpaceLocked(ctx, offerTimeout) != nil {
+		if l.stuck || l.awaitSpaceLocked(ctx, offerTimeout, false) != nil {
 			l.stuck = true
 			l.Mu.Unlock()
 			return false

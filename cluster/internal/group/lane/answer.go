@@ -86,7 +86,7 @@ func (l *Lane) retireLocked() {
 		return
 	}
 	l.sent = append(l.sent[:0:0], l.sent[n:]...)
-	l.unsent = min(l.unsent, len(l.sent))
+	l.unsent, l.retiredAt = min(l.unsent, len(l.sent)), time.Now()
 	l.freeSpaceLocked()
 }
 
@@ -128,9 +128,13 @@ func (l *Lane) resume() {
 
 // expire tells the callers that have timed out that the outcome is unknown. Their commands stay in the lane.
 // If a command were dropped while later ones from the same publisher stayed, the message that the publisher
-// resends would arrive after the later ones (I4).
+// resends would arrive after the later ones (I4). Nobody times out while batches complete.
 func (l *Lane) expire(now time.Time) {
 	l.Mu.Lock()
+	if now.Sub(l.retiredAt) <= l.giveUpAfter {
+		l.Mu.Unlock()
+		return
+	}
 	if len(l.Open.dones) > 0 && now.Sub(l.Open.createdAt) > l.giveUpAfter {
 		l.closeOpenLocked() // later commands get their own timeout
 	}
@@ -149,15 +153,17 @@ func (l *Lane) expire(now time.Time) {
 	}
 }
 
-// resendLost resends when the reply to the oldest batch is overdue. A broken link fails the calls in flight,
-// but a reply can also be lost silently, and the callers of kept commands would then wait forever.
+// resendLost resends when the reply to the oldest batch is overdue and no batch has completed for as long. A broken link
+// fails the calls in flight, but a reply can also be lost silently, and the callers of kept commands would then
+// wait forever.
 func (l *Lane) resendLost(now time.Time) {
 	l.Mu.Lock()
 	gen, overdue := l.gen, l.giveUpAfter/2
 	if l.Overdue != nil {
 		overdue = l.Overdue()
 	}
-	lost := !l.Recovering && len(l.sent) > l.unsent && !l.sent[0].applied && now.Sub(l.sent[0].sentAt) > overdue
+	lost := !l.Recovering && len(l.sent) > l.unsent && !l.sent[0].applied &&
+		min(now.Sub(l.sent[0].sentAt), now.Sub(l.retiredAt)) > overdue
 	l.Mu.Unlock()
 	if lost {
 		l.recover(gen)

@@ -118,7 +118,7 @@ type Lane struct {
 	Overdue func() time.Duration
 	// Whole means that the receiver confirms a batch as a whole, without a result per command.
 	Whole bool
-	// giveUpAfter is how long a caller waits for an outcome (I26).
+	// giveUpAfter is how long a caller waits for an outcome while no batch completes (I26).
 	giveUpAfter time.Duration
 	wake        chan struct{} // capacity 1: the sender goroutine has work
 	changed     chan struct{} // capacity 1: a leader may be known now
@@ -129,6 +129,7 @@ type Lane struct {
 	inc        uint64        // incarnation, 0 = the lane is closed to new commands
 	nextSeq    uint64        // sequence of the next batch to seal
 	ackedSeq   uint64        // all batches up to this sequence have completed
+	retiredAt  time.Time     // when ackedSeq last rose
 	Open       *Batch        // collects new commands
 	full       []*Batch      // closed by size, not sealed
 	sent       []*Batch      // sealed and not yet completed, in order
@@ -150,7 +151,7 @@ type Lane struct {
 }
 
 // New returns a lane to a shard that sends through s. It accepts no commands until Reset gives it an
-// incarnation. After giveUp, a caller is told that the outcome of its command is unknown.
+// incarnation. When no batch has completed for giveUp, callers are told that their outcome is unknown.
 func New(shard uint32, node string, s Sender, seal sealFn, giveUp time.Duration, m *Metrics) *Lane {
 	return &Lane{
 		Shard: shard, node: node, sender: s, seal: seal, met: m, giveUpAfter: giveUp,

@@ -456,3 +456,38 @@ func TestLaneStale(t *testing.T) {
 		t.Errorf("heard %v", heard)
 	}
 }
+
+// slowShard answers one batch each second.
+type slowShard struct {
+	*fakeShard
+	next time.Time
+}
+
+func (s *slowShard) SendBatch(_ uint32, batch []byte, done func(command.BatchResult, uint64, error)) {
+	res := s.applyLocked(batch)
+	s.next = s.next.Add(time.Second)
+	time.AfterFunc(time.Until(s.next), func() { done(res, res.Seq, nil) })
+}
+
+func TestSlowShardMakesCallersWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, ctx, stop := runLane(t, &slowShard{newFakeShard(1, 0), time.Now()}, 3*time.Second)
+		defer stop()
+		l.Mu.Lock()
+		l.Capacity = func() int { return 8 * BatchBytes }
+		l.Mu.Unlock()
+		outcomes := make(chan error, 30)
+		for range cap(outcomes) {
+			go func() {
+				if err := l.Add(ctx, publishOf(strings.Repeat("x", BatchBytes)), func(_ command.Result, _ uint64, err error) { outcomes <- err }); err != nil {
+					outcomes <- err
+				}
+			}()
+		}
+		for range cap(outcomes) {
+			if err := <-outcomes; err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
