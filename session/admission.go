@@ -12,8 +12,9 @@ const (
 	// turnCost is how many buffered publishes a connection may start each time that it is admitted. Their
 	// acknowledgements then share a write.
 	turnCost = 16
-	// workPerCost converts the work of a publish to its cost in admission control.
-	workPerCost = 4 << 10
+	// workPerCost converts the size of a publish to its cost in admission control, and deliveriesPerCost its receivers. At
+	// its floor, the window of a node thus has as many deliveries as the budget of one connection.
+	workPerCost, deliveriesPerCost = 4 << 10, 80
 	// filtersPerCost is how many further filters cost as much as the first one of a SUBSCRIBE.
 	filtersPerCost = 4
 	// QoS 0 publishers take turns on the CPU from pacedBacklog unread publishes on. A large one counts once per pacedBytes.
@@ -22,8 +23,6 @@ const (
 	// may reconnect at once, and a takeover discards unread publishes.
 	shortBurst = 20
 )
-
-func costOf(work int32) int { return 1 + int(work)/workPerCost }
 
 // errOverloaded closes a connection without a CONNACK, so that its client retries.
 var errOverloaded = ErrRefused(mqtt.ServerBusy, "the node is overloaded")
@@ -145,7 +144,7 @@ func (c *Conn) admitPublish(p *mqtt.Publish, size int) bool {
 		return true
 	}
 	in.msg.Topic, in.msg.QoS, in.msg.ViaShard = p.Topic, p.QoS, p.QoS == 0
-	cost := costOf(in.workOf(&in.msg, size))
+	cost := in.workOf(&in.msg, size).cost()
 	return in.tryTurn(admission.Publish, max(cost, turnCost*bit(c.reader.hasInput()))) || c.awaitTurn(admission.Publish, cost, p.QoS == 0)
 }
 
@@ -162,7 +161,7 @@ func (c *Conn) paceQoS0(size int) {
 }
 
 // takeTicket moves the cost of a publish from the connection's turn to a ticket that lasts until its outcome.
-func (in *inbound) takeTicket(work int32, now int64) admission.Ticket {
+func (in *inbound) takeTicket(work publishWork, now int64) admission.Ticket {
 	in.rate.Add(time.Duration(now))
-	return in.cfg.Admission.Split(&in.turn, costOf(work))
+	return in.cfg.Admission.Split(&in.turn, work.cost())
 }

@@ -172,7 +172,7 @@ func (in *inbound) publish(p *mqtt.Publish, size int, large *largePacket) bool {
 		if done, ok = in.reserveAck(p, work, nil); done == nil {
 			return ok
 		}
-	} else if m.ViaShard || work > 0 {
+	} else if m.ViaShard || work.bytes > 0 {
 		done = in.chargeQoS0(work, m.ViaShard)
 	}
 	ctx := in.life.ctx

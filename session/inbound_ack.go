@@ -70,7 +70,7 @@ const notAdmitted = -1
 
 // reserveAck registers a QoS 1 or 2 publish, and reserves a slot for its acknowledgement. done is nil if the
 // publish must not be forwarded: it is refused or a duplicate, or ok is false because the connection is closing.
-func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (done func(Outcome), ok bool) {
+func (in *inbound) reserveAck(p *mqtt.Publish, work publishWork, refused *refusal) (done func(Outcome), ok bool) {
 	o, stored := owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: p.PacketID}, at: in.now(), resent: p.Dup}, 0
 	if p.QoS == 2 {
 		if o.Kind = qos.Pubrec; in.params.durable && refused == nil && !terms.IsAnswer(p.Topic) {
@@ -98,11 +98,11 @@ func (in *inbound) reserveAck(p *mqtt.Publish, work int32, refused *refusal) (do
 		if o.Code, o.why = byte(refused.code), refused.label; !refused.code.Failed() {
 			in.report.droppedUnrouted(droppedPublish)
 		}
-	case work == notAdmitted:
+	case work.bytes == notAdmitted:
 		return in.completion(slot, o), true
 	default:
-		o.work, o.ticket = work, in.takeTicket(work, o.at)
-		in.chargeLocked(work)
+		o.work, o.ticket = work.bytes, in.takeTicket(work, o.at)
+		in.chargeLocked(work.bytes)
 		return in.completion(slot, o), true
 	}
 	in.answerLocked(slot, o)

@@ -50,7 +50,7 @@ func (c *Conn) reserveAnswer(p *mqtt.Publish) (done func(Outcome), ok bool) {
 		isNew, ok = in.isNew(p)
 	}
 	if isNew {
-		done, ok = in.reserveAck(p, notAdmitted, nil)
+		done, ok = in.reserveAck(p, publishWork{bytes: notAdmitted}, nil)
 	}
 	if !ok {
 		c.handleBacklog(p)
@@ -73,7 +73,7 @@ func (in *inbound) unexpectedAnswer(p *mqtt.Publish, size int) bool {
 		return in.refuse(p, &refusal{code: mqtt.PayloadFormatInvalid, label: refusedAnswer, closes: closeRefused, msg: err.Error()})
 	}
 	var done func(Outcome)
-	if work := int32(min(size, maxSizeWork)); p.QoS == 0 {
+	if work := newPublishWork(size, 0); p.QoS == 0 {
 		done = in.chargeQoS0(work, true)
 	} else {
 		var ok bool

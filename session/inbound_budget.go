@@ -52,8 +52,21 @@ func (b *workBudget) release(work int32, latency time.Duration) {
 	}
 }
 
-// workOf returns the work of a message. It is 0 for a QoS 0 message that costs neither a commit nor a queue entry.
-func (in *inbound) workOf(m *command.Message, size int) int32 {
+// publishWork is what a publish counts for in the budget of its connection, and beyond 1 in admission control.
+type publishWork struct{ bytes, extraCost int32 }
+
+func newPublishWork(size int, sessions uint64) publishWork {
+	bytes := uint64(min(size, maxSizeWork))
+	return publishWork{
+		bytes:     int32(min(bytes+sessions*deliveryWork, maxBudget)),
+		extraCost: int32(min(bytes/workPerCost+sessions/deliveriesPerCost, maxBudget/workPerCost)),
+	}
+}
+
+func (w publishWork) cost() int { return 1 + int(w.extraCost) }
+
+// workOf returns the work of a message. It is zero for a QoS 0 message that costs neither a commit nor a queue entry.
+func (in *inbound) workOf(m *command.Message, size int) publishWork {
 	sessions := in.be.Publisher.FanOut(in.params.ident.Tenant, m)
 	switch { // a QoS 0 publisher may reconnect without waiting, and a takeover discards unread publishes
 	case m.ViaShard: // it stays in memory until it is routed, so it gets the largest budget
@@ -61,7 +74,7 @@ func (in *inbound) workOf(m *command.Message, size int) int32 {
 	case m.QoS == 0:
 		size = 0
 	}
-	return int32(min(uint64(min(size, maxSizeWork))+sessions*deliveryWork, maxBudget))
+	return newPublishWork(size, sessions)
 }
 
 // chargeLocked adds a publish to the budget. It runs on the reader.
@@ -85,14 +98,14 @@ func (in *inbound) releaseLocked(work int32, at int64) {
 
 // chargeQoS0 adds a QoS 0 publish to the budget, and returns the callback for its outcome. If the publish was
 // admitted, it also takes a ticket.
-func (in *inbound) chargeQoS0(work int32, admitted bool) func(Outcome) {
+func (in *inbound) chargeQoS0(work publishWork, admitted bool) func(Outcome) {
 	at, ticket := in.now(), admission.Ticket{}
 	if admitted {
 		ticket = in.takeTicket(work, at)
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.chargeLocked(work)
+	in.chargeLocked(work.bytes)
 	inFlight := in.qos0InFlight.Add(1)
 	in.chargedQoS0, in.inQoS0Burst = true, admitted && (inFlight > shortBurst || in.inQoS0Burst && inFlight > 1)
 	return func(Outcome) {
@@ -100,7 +113,7 @@ func (in *inbound) chargeQoS0(work int32, admitted bool) func(Outcome) {
 		in.cfg.Admission.Release(&ticket)
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		in.releaseLocked(work, at)
+		in.releaseLocked(work.bytes, at)
 	}
 }
 

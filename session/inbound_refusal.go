@@ -67,7 +67,7 @@ func (in *inbound) refuse(p *mqtt.Publish, r *refusal) bool {
 	case in.params.version == mqtt.V31, in.params.version == mqtt.V311 && in.cfg.DropDenied && r.code == mqtt.NotAuthorized:
 		r.code = mqtt.Success // v31:3.3, v311:MQTT-3.3.5-2: the client is not informed
 	}
-	_, ok := in.reserveAck(p, 0, r)
+	_, ok := in.reserveAck(p, publishWork{}, r)
 	return ok
 }
 

@@ -108,13 +108,14 @@ func (w *weakEntries) holds(topic []byte) bool {
 }
 
 // noteWeak takes a notice of the shard, and wakes the pump unless it has fetched all entries before end.
-func (sc *scheduler) noteWeak(n command.WeakNotice, end uint64) {
+func (sc *scheduler) noteWeak(n command.WeakNotice, end uint64, broadcast bool) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	if n.End != 0 {
 		sc.weakLocked().index.note(n, sc.inbox.cursor, 2*sc.cfg.QueueMessages)
 	}
 	if sc.inbox.cursor < end {
+		sc.inbox.bulk = sc.inbox.bulk || broadcast && sc.inbox.several && !sc.inbox.due
 		sc.wakeLocked()
 	}
 }

@@ -77,7 +77,7 @@ func (s *laggingShard) apply() {
 	s.applied = len(s.notices)
 	s.lock.Unlock()
 	for _, n := range notices {
-		s.scheduler.noteWeak(n, 0)
+		s.scheduler.noteWeak(n, 0, false)
 	}
 }
 

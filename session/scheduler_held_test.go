@@ -53,7 +53,7 @@ func (r *heldRig) commit(m *command.Message) command.WeakNotice {
 	return n
 }
 
-func (r *heldRig) enqueue(m *command.Message) { r.scheduler.noteWeak(r.commit(m), 0) }
+func (r *heldRig) enqueue(m *command.Message) { r.scheduler.noteWeak(r.commit(m), 0, false) }
 
 func (r *heldRig) push(m *command.Message) {
 	f := new(fanout)
@@ -209,7 +209,7 @@ func TestPlainQoS0WaitsForEntriesOfUnknownSource_I4(t *testing.T) {
 	for name, lose := range map[string]func(*heldRig){
 		"resumed":       func(r *heldRig) { r.commit(old); r.resume() },
 		"missed notice": func(r *heldRig) { r.commit(old); r.enqueue(other(0)) },
-		"polled":        func(r *heldRig) { r.scheduler.noteWeak(command.WeakNotice{End: r.commit(old).End}, 0) },
+		"polled":        func(r *heldRig) { r.scheduler.noteWeak(command.WeakNotice{End: r.commit(old).End}, 0, false) },
 		"many notices": func(r *heldRig) {
 			r.enqueue(old)
 			for i := range 2 * limit {

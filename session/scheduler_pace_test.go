@@ -12,7 +12,6 @@ func TestPacerKeepsTheRunQueueShort(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	const fleet = 2000
 	var p pacer
-	p.init()
 	p.pumps.Store(fleet)
 	var pages atomic.Int32
 	var wg sync.WaitGroup
@@ -35,18 +34,11 @@ func TestPacerKeepsTheRunQueueShort(t *testing.T) {
 	}
 }
 
-// HoldPacer takes all turns, and makes the next pump the one that crowds the server.
+// HoldPacer stops all turns.
 func HoldPacer(s *Server) (release func()) {
-	s.pacer.pumps.Add(crowdedPumps - 1)
-	for range cap(s.pacer.turns) {
-		s.pacer.turns <- struct{}{}
-	}
-	return sync.OnceFunc(func() {
-		s.pacer.pumps.Add(1 - crowdedPumps)
-		for range cap(s.pacer.turns) {
-			<-s.pacer.turns
-		}
-	})
+	held := make(chan struct{})
+	s.pacer.enqueue(func() { <-held })
+	return sync.OnceFunc(func() { close(held) })
 }
 
 // Pumps returns the number of pumps that the pacer counts.

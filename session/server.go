@@ -63,7 +63,6 @@ type node struct {
 
 func (n *node) init(cfg Config, b Backend, lg *zap.Logger, reg prometheus.Registerer) {
 	n.cfg, n.be, n.ev, n.m, n.start = cfg, b, newEvents(lg), newMetrics(reg), time.Now()
-	n.pacer.init()
 	n.slow.every, n.slow.visit = slowCheckEvery, (*scheduler).checkBacklog
 	if cfg.Ledger == nil {
 		n.cfg.Ledger = resource.NewLedger(0, 0, 0)

@@ -66,6 +66,8 @@ type Wake struct {
 	Node  string
 	Epoch uint64
 	Weak  command.WeakNotice
+	// Broadcast means that each new message went to many sessions.
+	Broadcast bool
 }
 
 // KickReason says why a connection lost its session.

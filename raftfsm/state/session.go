@@ -40,6 +40,7 @@ type session struct {
 	expiryS   uint32
 	matchPos  int32  // its place in matcher.list, if matched is the current round
 	idSeed    uint16 // see command.Result.PacketIDSeed
+	broadcast bool   // see Wake.Broadcast
 	matched   uint64
 	expiresAt int64 // while disconnected; 0 never
 	offlineAt int64 // see noteOffline; 0 if it is not stored

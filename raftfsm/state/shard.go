@@ -198,7 +198,9 @@ func (s *Shard) takeEffects(index uint64) Effects {
 		fx.Wakes = make([]Wake, 0, len(s.fx.wakes))
 		for _, ss := range s.fx.wakes {
 			if ss.owner != nil && !ss.ended {
-				fx.Wakes = append(fx.Wakes, Wake{Key: ss.key, Node: ss.owner.key.node, Epoch: ss.epoch, Weak: s.fx.weak[ss]})
+				fx.Wakes = append(fx.Wakes, Wake{
+					Key: ss.key, Node: ss.owner.key.node, Epoch: ss.epoch, Weak: s.fx.weak[ss], Broadcast: ss.broadcast,
+				})
 			}
 		}
 		clear(s.fx.wakes)

@@ -26,7 +26,7 @@ func (gw *Gateway) Applied(shard uint32, e *state.Effects) {
 	for i := range e.Wakes {
 		w := &e.Wakes[i]
 		if ref := (command.SessionRef{SessionKey: w.Key, Epoch: w.Epoch}); w.Node == gw.NodeID {
-			gw.wake(ref, w.Weak)
+			gw.wake(ref, w.Weak, w.Broadcast)
 		} else if l != nil && !l.Applies(w.Node) {
 			// If the frame is lost, pollQueues on that node wakes the session later.
 			_ = gw.peers.Links.Send(w.Node, peer.KindWake, appendWake(nil, ref, w.Weak))

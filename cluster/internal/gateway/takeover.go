@@ -127,7 +127,7 @@ func (gw *Gateway) Resume(id uint32, mach *state.Shard) {
 		gw.kick(ref, mqtt.SessionTakenOver)
 	}
 	for _, ref := range refs {
-		gw.wake(ref, command.WeakNotice{End: mach.WeakEnd(ref.SessionKey)})
+		gw.wake(ref, command.WeakNotice{End: mach.WeakEnd(ref.SessionKey)}, true)
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 )
 
 // wake tells a connection of this node that its queue may have new entries.
-func (gw *Gateway) wake(ref command.SessionRef, weak command.WeakNotice) {
-	gw.server.WakeIfBehind(ref, math.MaxUint64, weak)
+func (gw *Gateway) wake(ref command.SessionRef, weak command.WeakNotice, broadcast bool) {
+	gw.server.WakeIfBehind(ref, math.MaxUint64, weak, broadcast)
 }
 
 // appendWake encodes a wake-up. It has a notice only if there are weak entries, which need feature level 26.
@@ -43,7 +43,7 @@ func (gw *Gateway) HandleWake(_ string, payload []byte, _ func([]byte, error)) {
 		}
 	}
 	if d.Err() == nil {
-		gw.wake(ref, weak)
+		gw.wake(ref, weak, false)
 	}
 }
 
@@ -90,7 +90,7 @@ func (gw *Gateway) pollShard(shard uint32) (wakeAll bool) {
 		default:
 			ends, complete := decodeQueueEnds(resp)
 			for _, e := range ends {
-				gw.server.WakeIfBehind(e.Ref, e.End, command.WeakNotice{End: e.WeakEnd})
+				gw.server.WakeIfBehind(e.Ref, e.End, command.WeakNotice{End: e.WeakEnd}, false)
 			}
 			return !complete
 		}

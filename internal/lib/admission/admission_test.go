@@ -198,6 +198,17 @@ func TestStuckWorkStopsCounting(t *testing.T) {
 	}
 }
 
+func TestSlowPublishesKeepCounting(t *testing.T) {
+	c := New()
+	fill(c, Publish)
+	for ticks := 1; ticks <= ticketTicks*delayedTicks; ticks++ {
+		c.Adjust(time.Second)
+		if free := capacity(c, Publish); (free > 0) != (ticks == ticketTicks*delayedTicks) {
+			t.Fatalf("capacity %d after %d ticks of overload", free, ticks)
+		}
+	}
+}
+
 func TestFailedShardDelaysQuietClientsOnlyBriefly(t *testing.T) {
 	c, stuck := New(), 0
 	for range 5 {

@@ -11,6 +11,10 @@ import (
 // frozen node or a login service, and must not keep other work out.
 const ticketTicks = 8
 
+// delayedTicks is how many ticks with a queueing delay count as one for the tickets of publishes. Those are then slow and
+// not stuck. If they expired, the window would become a rate, at which the queues could grow without a bound.
+const delayedTicks = 8
+
 // Ticket stands for admitted work. The zero value stands for none.
 type Ticket struct {
 	tick  uint32
@@ -28,13 +32,14 @@ type window struct {
 	higher  []window     // of the classes that have priority
 	waiting atomic.Int32 // changed under mu
 
-	mu     sync.Mutex
-	limit  int
-	used   int
-	byTick [ticketTicks]int // used, by the tick of admission
-	tick   uint32
-	peak   int // of used during this tick
-	queue  queue
+	mu      sync.Mutex
+	limit   int
+	used    int
+	byTick  [ticketTicks]int // used, by the tick of admission
+	tick    uint32
+	delayed int // calls of advance since tick changed
+	peak    int // of used during this tick
+	queue   queue
 }
 
 // Waiter is a client in the queue of a class. Its owner must call Wait.
@@ -162,9 +167,11 @@ func (w *window) advance(shrink, congested bool) (waiting int) {
 	default: // a window that is not in use proves nothing about the next burst
 		w.limit = max(min(w.limit, 2*w.peak), w.limit*15/16, min(w.limit*5/4, p.initial))
 	}
-	w.tick++
-	w.used -= w.byTick[w.tick%ticketTicks]
-	w.byTick[w.tick%ticketTicks] = 0
+	if w.delayed++; !shrink || w.class != Publish || w.delayed == delayedTicks {
+		w.tick, w.delayed = w.tick+1, 0
+		w.used -= w.byTick[w.tick%ticketTicks]
+		w.byTick[w.tick%ticketTicks] = 0
+	}
 	w.admitLocked()
 	w.peak = w.used
 	return int(w.waiting.Load())
