@@ -162,6 +162,9 @@ type Config struct {
 	Lack func() error
 	// MemoryWait returns what a large publish must wait for before it is read, or nil. It must not block. Default nil.
 	MemoryWait func() func(context.Context) error
+	// StateOverfull reports whether the stored state is so far above its limit that a clean session may have only a few
+	// subscriptions. It must not block. Default nil: it never is.
+	StateOverfull func() bool
 	// Admission makes clients wait while the node is overloaded. Default nil: no client waits.
 	Admission *admission.Controller
 }

@@ -26,9 +26,9 @@ var (
 	ErrBadAuthMethod = errors.New("bad authentication method")
 	// ErrConfig means that a Config cannot be used.
 	ErrConfig = errors.New("session configuration")
-	// ErrStateFull refuses a new persistent session because stored state has reached its limit. That lasts until an
+	// ErrStateFull refuses a new persistent session or a large will because stored state has reached its limit. That lasts until an
 	// operator acts, so the client gets a CONNACK.
-	ErrStateFull = ErrRefused(mqtt.QuotaExceeded, "the cluster has no memory for new persistent sessions")
+	ErrStateFull = ErrRefused(mqtt.QuotaExceeded, "the cluster has no memory for new persistent sessions and large wills")
 
 	// errNoCursor ends a stored subscription; see lacksCursor.
 	errNoCursor = errors.New("this subscription is older than streams: subscribe again to read the stream")

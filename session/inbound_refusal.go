@@ -122,7 +122,7 @@ func refusalText(code mqtt.ReasonCode, label string) string {
 	case refusedForeign:
 		return router.ErrForeignPrefix.Error()
 	case "state_full":
-		return "the cluster has no memory for new retained topics"
+		return "the cluster has no memory for new retained topics and deduplication IDs"
 	case refusedLongDelay:
 		return "the delay exceeds the setting delayed.max_delay; its unit is seconds"
 	case refusedExclusive:

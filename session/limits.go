@@ -118,3 +118,12 @@ func (c *Conn) subscriptionRoom(packets []*mqtt.Subscribe) int {
 	}
 	return c.inbound.seat.Subscribe(c.life.ctx, room)
 }
+
+// fewFilters is how many subscriptions a clean session may have however full the stored state is.
+const fewFilters = 100
+
+// lacksMemoryFor reports whether a clean session must not have so many subscriptions. Its shard judges a persistent one.
+func (c *Conn) lacksMemoryFor(filters int) bool {
+	overfull := c.srv.cfg.StateOverfull
+	return filters > fewFilters && !c.params.durable && overfull != nil && overfull()
+}

@@ -171,7 +171,7 @@ func (m *metrics) resolve(
 	}
 	m.droppedByName = counter("messages_dropped_total", "Messages dropped for one session, by reason: "+
 		"expired; denied (by the ACL); too_large (for the client); inbox_full (the session queue "+
-		"overflowed); retained_full (a limit on retained messages was reached); state_full (no memory for a new retained topic); "+
+		"overflowed); retained_full (a limit on retained messages was reached); state_full (no memory for a new retained topic or deduplication ID); "+
 		"disk_low; qos0_slow (QoS 0, and a send buffer was full or a later message has replaced it); slow (the "+
 		"client was disconnected for reading too slowly); uncertain (a queued QoS 0 message that an earlier "+
 		"connection may have sent); session_ended (still unacknowledged when its session or shared subscription ended); "+

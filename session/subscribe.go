@@ -274,6 +274,9 @@ func (c *Conn) judge(r *request, subs []command.Subscription, room *int, streams
 			c.noteRefusal(r, f.Filter, badTerms.Error())
 		case !known && *room <= 0:
 			code = mqtt.QuotaExceeded
+		case !known && c.lacksMemoryFor(c.filters.Len()+len(subs)+1):
+			code = mqtt.QuotaExceeded
+			c.noteRefusal(r, f.Filter, "the cluster has no memory for so many subscriptions")
 		case !c.reserveReplay(replays, &sub):
 			code = mqtt.QuotaExceeded
 			c.noteRefusal(r, f.Filter, tooManyReplays)

@@ -94,6 +94,7 @@ func (s *Shard) takeWill(ss *session, c *command.Connect) {
 	ss.will = nil
 	if c.HasWill {
 		ss.will = &will{body: slices.Clone(c.Will.Message), delayS: c.Will.DelayS}
+		s.dirtyBytes += int64(len(ss.will.body))
 		s.stampWill(ss, c)
 		if s.settings.WillIDs {
 			ss.will.lag = max(0, c.ConnectedAt-s.clock)

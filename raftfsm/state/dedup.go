@@ -46,6 +46,23 @@ func publisherID(m *command.Message) (id []byte) {
 	return id
 }
 
+// HasPublisherID reports whether a stream or a queue could deduplicate a message.
+func HasPublisherID(m *command.Message) bool { return len(publisherID(m)) > 0 }
+
+// Deduplicates reports whether a stream or a declared queue of this shard would remember the ID of a message.
+func (s *Shard) Deduplicates(tenant string, m *command.Message) (found bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	t := s.tenants[tenant]
+	if t != nil && t.shareTrie != nil && m.QoS > 0 {
+		t.shareTrie.Match(m.Topic, func(_ uint64, sh *share) { found = found || sh.declared != nil && sh.declared.DedupWindowS > 0 })
+	}
+	if t != nil && t.streamTrie != nil {
+		t.streamTrie.Match(m.Topic, func(_ uint64, st *streamPartition) { found = found || st.DedupS > 0 })
+	}
+	return found
+}
+
 // isRepeated reports whether a partition has stored the topic and ID of a message within the window. If not, it
 // remembers them, so the caller must store the message.
 func (p *partition) isRepeated(s *Shard, m *command.Message, windowS uint32) bool {

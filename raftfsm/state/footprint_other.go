@@ -3,6 +3,7 @@ package state
 // The heap that each item takes in a replica besides its text, in bytes. TestEveryRecordIsCounted checks them.
 const (
 	willFootprint      = 70
+	cleanSubFootprint  = 220 // with its copy on the client's node
 	snFootprint        = 100
 	inboundFootprint   = 50
 	cursorFootprint    = 45
@@ -16,7 +17,7 @@ const (
 	segmentFootprint   = 90
 )
 
-// OtherFootprint estimates the bytes of heap that lasting state takes in this replica besides that in Footprint. A
+// OtherFootprint estimates the bytes of heap that this replica's state takes besides that in Footprint. A
 // change of a session or a partition counts from the next write-back.
 func (s *Shard) OtherFootprint() int64 {
 	s.mu.RLock()
@@ -27,6 +28,7 @@ func (s *Shard) OtherFootprint() int64 {
 	// No operator can remove an author, so authors count only as long as there are as many retained topics.
 	authors := min(len(s.retained.authors.byKey), int(s.retained.count))
 	n := authors*authorFootprint + len(s.msgs.bodies.byID)*payloadFootprint + s.dedupIDs*dedupIDBytes
+	n += (s.subscriptions - int(s.footprint.subscriptions)) * cleanSubFootprint
 	for _, words := range s.receipts {
 		n += len(words) * receiptFootprint
 	}
@@ -44,9 +46,6 @@ func (qs *queueStore) countFootprint(q *queue, bytes int) {
 }
 
 func (ss *session) otherFootprint() (n int) {
-	if !ss.durable {
-		return 0
-	}
 	if ss.will != nil {
 		n += willFootprint + len(ss.will.body)
 	}

@@ -93,7 +93,8 @@ func (ad *Admin) published(o session.Outcome) (view.Published, error) {
 		return view.Published{ReasonCode: byte(o.Code), Reason: o.Code.String()}, nil
 	}
 	if o.Reason == local.DropStateFull {
-		return view.Published{}, view.Refuse(view.CodeLimitExceeded, "the cluster has no memory for new retained topics: see the alarm state_full")
+		return view.Published{}, view.Refuse(view.CodeLimitExceeded,
+			"the cluster has no memory for new retained topics and deduplication IDs: see the alarm state_full")
 	}
 	if o.Reason == local.DropDiskLow {
 		return view.Published{}, fmt.Errorf("the publish was refused and not stored, because a disk is short of space: %w", view.ErrStorageFull)

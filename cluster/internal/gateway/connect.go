@@ -51,7 +51,9 @@ func (gw *Gateway) Connect(ctx context.Context, req session.ConnectRequest) (ses
 	if req.Will != nil {
 		cmd.HasWill, cmd.Will = true, *req.Will
 	}
-	gw.limits.JudgeConnect(ctx, &cmd)
+	if err := gw.limits.JudgeConnect(ctx, &cmd); err != nil {
+		return session.Attached{}, err
+	}
 	routing := gw.groups.Routing()
 	gate := &publishGate{gw: gw, lapses: gw.demand.lapses.Load()}
 	gate.client = publish.Connection{

@@ -138,6 +138,7 @@ func New(p Parts, cfg session.Config, reg prometheus.Registerer) *Gateway {
 	gw.sink.payload, gw.sink.stampOf = gw.payloads.Claim, gw.groups.StampOf
 	gw.sink.overtaken = func(tenant string, m *command.Message) { gw.dropMessage(tenant, m, "qos0_slow") }
 	cfg.Spool, cfg.Lack, cfg.MemoryWait = gw.payloads.NewFile, gw.lack, gw.limits.MemoryWait
+	cfg.StateOverfull = gw.limits.Overfull
 	gw.recorder = recording.New(gw.Journal)
 	cfg.Recorder = gw.recorder
 	backend := session.Backend{Sessions: gw, Devices: gw, Publisher: gw, Inbox: gw, Retained: gw, Streams: gw}

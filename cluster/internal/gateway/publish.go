@@ -74,6 +74,10 @@ func (gw *Gateway) publish(ctx context.Context, flow *publish.Flow, tenant strin
 		done(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull})
 		return
 	}
+	if m.QoS > 0 && gw.limits.RefusesID(tenant, m, o.match.ShareShards()) {
+		done(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropStateFull})
+		return
+	}
 	var flags command.PublishFlags
 	if m.HasExpiry && o.match.HasStream() {
 		flags = command.Streamed
@@ -146,6 +150,8 @@ func (gw *Gateway) skipsStreams(tenant string, m *command.Message, match publish
 		gw.dropMessage(tenant, m, local.DropDiskLow)
 	case gw.limits.Quotas.InboxesFull(tenant):
 		gw.dropMessage(tenant, m, local.DropInboxFull)
+	case gw.limits.RefusesID(tenant, m, match.ShareShards()):
+		gw.dropMessage(tenant, m, local.DropStateFull)
 	default:
 		return false
 	}

@@ -47,6 +47,10 @@ func (gw *Gateway) Receive(ctx context.Context, ref command.SessionRef, pid uint
 		done(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropInboxFull})
 		return
 	}
+	if gw.limits.RefusesID(ref.Tenant, m, subs.match.ShareShards()) {
+		done(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropStateFull})
+		return
+	}
 	if refused := gw.admitDelayed(ref.Tenant, m, subs.match); refused != nil {
 		done(*refused)
 		return

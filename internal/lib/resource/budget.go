@@ -8,6 +8,9 @@ const kib, mib = 1 << 10, 1 << 20
 // outside the block cache, and a long backlog has dozens of those.
 const readBytes = 2 * mib
 
+// leastCaches is what the databases and the caches take at their minimum size.
+const leastCaches = 48 * mib
+
 // Budget divides the memory of a node among its caches and buffers. Each kind gets a fixed fraction, which the
 // shards share evenly. A size also has a minimum that it needs to work, and a maximum above which more memory gains
 // nothing. A nil Budget has no limit, and returns the maximums. All methods are safe for concurrent use.
@@ -71,13 +74,15 @@ func (b *Budget) Lane(shards int) int { return b.part(16*int64(max(shards, 1)), 
 func (b *Budget) Merger() int { return b.perReplica(16, 2*mib, 64*mib) }
 
 // NewLedger returns an empty Ledger with the limits of this budget. Input gets an eighth and deliveries a third. Stored
-// state gets half of the first GiB and three quarters of the rest, because the caches stop growing.
+// state gets half of the first GiB and three quarters of the rest, because the caches stop growing. In a very small
+// budget it gets less, because they also stop shrinking.
 func (b *Budget) NewLedger() *Ledger {
 	if b == nil {
 		return NewLedger(0, 0, 0)
 	}
 	first := min(b.total, 1024*mib)
-	return NewLedger(max(b.total/8, 4*mib), max(b.total/3, 16*mib), max(first/2+(b.total-first)/4*3, mib))
+	stored := min(first/2+(b.total-first)/4*3, b.total-leastCaches)
+	return NewLedger(max(b.total/8, 4*mib), max(b.total/3, 16*mib), max(stored, first/4, mib))
 }
 
 func (b *Budget) cache(divisor int64, least, most int) int {

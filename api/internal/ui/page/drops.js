@@ -45,7 +45,7 @@ const meanings = {
   share_uncertain: "The session of a shared subscription's member ended while a QoS 2 message was in flight.",
   share_unreached: "No member of a shared subscription could be reached.",
   slow: "The subscriber was disconnected because it was too slow.",
-  state_full: "The cluster had no memory for a new retained topic.",
+  state_full: "The cluster had no memory for a new retained topic or deduplication ID.",
   stream_gap: "Retention removed the message from its stream before the client read it.",
   taken_over: "The publisher reconnected before its QoS 0 message was read.",
   too_large: "The message exceeds the receiver's maximum packet size, or the limit for retained payloads.",

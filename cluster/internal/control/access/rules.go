@@ -155,16 +155,18 @@ func (k *Keeper) editRules(ctx context.Context, o view.RuleOptions, match Match,
 	return view.ChangedRules{Count: len(l.Rules), RuleOptions: optionsOf(ctx, l), Rollout: k.spread(ctx, r.roster.Revision)}, nil
 }
 
-// roomForRules refuses an edit that makes a list larger than the stored state allows.
+// roomForRules refuses an edit that adds rules beyond what the stored state allows. Deny rules pass, because they can stop its growth.
 func (k *Keeper) roomForRules(l *roster.List, e *command.EditRules) error {
 	var growth int64
 	for i := range e.Rules {
-		growth += roster.RuleFootprint(&e.Rules[i])
+		if e.Rules[i].Allow {
+			growth += roster.RuleFootprint(&e.Rules[i])
+		}
 	}
 	for _, rule := range l.Rules[e.At : e.At+e.Remove] {
 		growth -= roster.RuleFootprint(rule)
 	}
-	if growth <= 0 {
+	if growth <= 0 || len(e.Rules) <= int(e.Remove) {
 		return nil
 	}
 	return k.host.AdmitStored(growth)

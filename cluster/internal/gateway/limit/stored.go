@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"sync/atomic"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
@@ -13,6 +14,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
 // Thresholds of stored state, in percent of its limit.
@@ -33,7 +35,7 @@ type storedState struct {
 	filling, full watermark
 	// own is the fitness.Stored of this node, and worst that of the fullest running node.
 	own, worst atomic.Uint32
-	// ofShards is the part of this node's estimate that the control group does not hold.
+	// ofShards is what the replicas of shards add to the estimate by which requests are refused.
 	ofShards atomic.Int64
 	nodes    map[string]fitness.Stored
 	survey   stateSurvey
@@ -45,6 +47,21 @@ func (l *Guard) RefusesNewState() bool { return l.stored.worst.Load() >= uint32(
 // RefusesNewSubscriptions reports whether persistent sessions are refused new subscriptions.
 func (l *Guard) RefusesNewSubscriptions() bool {
 	return l.stored.worst.Load() >= uint32(fitness.StoredOverfull)
+}
+
+// Overfull reports whether deduplication IDs, large wills and the subscriptions of clean sessions are refused. A cluster
+// that does not grade them does not refuse them.
+func (l *Guard) Overfull() bool {
+	return l.RefusesNewSubscriptions() && !setting.KeepsOldAccess(l.groups.View().Settings)
+}
+
+// RefusesID reports whether a message would add a deduplication ID to a stored state that is overfull. shards have the
+// streams and shared subscriptions that it matches. One without a replica here is assumed to deduplicate.
+func (l *Guard) RefusesID(tenant string, m *command.Message, shards []uint32) bool {
+	return l.Overfull() && state.HasPublisherID(m) && slices.ContainsFunc(shards, func(shard uint32) bool {
+		r := l.groups.ServingReplica(shard)
+		return r == nil || r.State.Deduplicates(tenant, m)
+	})
 }
 
 // AdmitStored returns the refusal for an operator's request that adds about so many bytes to the stored state, or nil.
@@ -85,11 +102,12 @@ func (l *Guard) estimateStored() (used, graded int64) {
 		base += r.State.Footprint() + int64(r.State.Stats().Routes)*dumpedRouteBytes
 		other += r.State.OtherFootprint()
 	}
-	l.stored.ofShards.Store(base + other)
 	used = base + other + v.Footprint
 	if setting.KeepsOldAccess(v.Settings) { // 0.6.0 counted no more, and an upgrade must lock nobody out
+		l.stored.ofShards.Store(base)
 		return used, base
 	}
+	l.stored.ofShards.Store(base + other)
 	return used, used
 }
 
@@ -102,12 +120,15 @@ func (l *Guard) checkStored() {
 		return
 	}
 	percent, gradedPercent := 100*used/limit, 100*graded/limit
+	if setting.KeepsOldAccess(l.groups.View().Settings) { // 0.6.0 gave half of even the smallest budget
+		gradedPercent = 100 * graded / max(limit, l.Cfg.Limits.MemoryHigh/2)
+	}
 	s.filling.set(percent >= stateFillingAt, percent < stateFillingAt-stateStep)
 	s.full.set(gradedPercent >= stateFullAt, gradedPercent < stateFullAt-stateStep)
 	grade, refused := fitness.StoredFits, "new persistent sessions, retained topics, users, rules, queues and streams"
 	if s.full.active.Load() {
 		if grade = fitness.StoredFull; gradedPercent >= stateOverfullAt {
-			grade, refused = fitness.StoredOverfull, "new subscriptions of persistent sessions, "+refused
+			grade, refused = fitness.StoredOverfull, "messages with an ID for deduplication, large wills, new subscriptions, "+refused
 		}
 	}
 	l.followStored(grade)

@@ -75,6 +75,7 @@ func TestFullStateRefusesOnlyAdditionsOfOperators(t *testing.T) {
 			"repeated import": importUsers(t, n, 0),
 			"new password":    errorOf(n.Access.ChangeUser(ctx, "device-0-0", view.UserChange{Generate: true})),
 			"ban":             errorOf(n.Access.AddBan(ctx, view.NewBan{Subject: "user:phone"})),
+			"deny rule":       errorOf(n.Access.AddRule(ctx, view.NewRule{Rule: view.Rule{Deny: "publish", Topics: []string{"a"}}, RuleOptions: rule.RuleOptions}, nil)),
 			"removal":         errorOf(n.Access.RemoveUser(ctx, "device-0-1")),
 		} {
 			if err != nil {
@@ -111,5 +112,39 @@ func testUsersAboveTheLimit(t *testing.T, upgraded bool) {
 			t.Errorf("the alarm does not name the users: %s", detail)
 		}
 		wantStoredRefusal(t, "import", importUsers(t, s.store, 0))
+	})
+}
+
+func TestOverfullStateRefusesOnlyDeduplicationIDs(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSmallStore(t)
+		for name, window := range map[string]uint32{"a": 3600, "b": 3600, "c": 3600, "d": 3600, "plain": 0} {
+			stream := view.NewStream{Name: name, Filter: fmt.Sprint(window), MaxAgeS: 60, DedupWindowS: window}
+			if _, err := s.store.Admin.CreateStream(t.Context(), stream); err != nil {
+				t.Fatal(err)
+			}
+		}
+		publish := func(topic, id string) func() (view.Published, error) {
+			m := view.Message{Topic: topic, QoS: 1}
+			m.Properties.User = map[string]string{"flotilla-id": id}
+			return s.store.Admin.BeginPublish(t.Context(), &m)
+		}
+		var err error
+		for round := 0; err == nil && round < 10; round++ {
+			var last func() (view.Published, error)
+			for i := range 1000 {
+				last = publish("3600", fmt.Sprint(round, "-", i))
+			}
+			_, err = last()
+			time.Sleep(time.Second)
+		}
+		if err == nil || !strings.Contains(err.Error(), "deduplication IDs") {
+			t.Errorf("a new ID: %v", err)
+		}
+		for topic, id := range map[string]string{"3600": "", "0": "x"} {
+			if _, err := publish(topic, id)(); err != nil {
+				t.Errorf("topic %s with the ID %q: %v", topic, id, err)
+			}
+		}
 	})
 }

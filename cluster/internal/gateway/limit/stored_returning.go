@@ -5,6 +5,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/fitness"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 // A returning client restores a retained topic or a persistent session that it had. Package quota remembers which
@@ -18,8 +19,15 @@ func (l *Guard) refusesNew(returning bool) bool {
 	return l.RefusesNewState()
 }
 
-// JudgeConnect sets RefuseNew in the command of a CONNECT, and notes what its client may restore.
-func (l *Guard) JudgeConnect(ctx context.Context, c *command.Connect) {
+// smallWill is the size in bytes up to which a will is admitted however full the stored state is.
+const smallWill = 4 << 10
+
+// JudgeConnect sets RefuseNew in the command of a CONNECT, and notes what its client may restore. It refuses a clean
+// session with a large will while the stored state is overfull.
+func (l *Guard) JudgeConnect(ctx context.Context, c *command.Connect) error {
+	if len(c.Will.Message) > smallWill && c.ExpiryS <= 1 && l.Overfull() {
+		return session.ErrStateFull
+	}
 	if c.CleanStart && c.ExpiryS == 0 {
 		l.Quotas.NoteCleanSession(ctx, c.Key, l.RefusesNewState())
 	}
@@ -30,6 +38,7 @@ func (l *Guard) JudgeConnect(ctx context.Context, c *command.Connect) {
 		}
 	}
 	c.RefuseNew = l.RefusesNewState() && l.refusesNew(l.Quotas.HadSession(c.Key))
+	return nil
 }
 
 // noteDeletion lets a client restore the retained topic that it deletes. That takes a read, so it is skipped while no

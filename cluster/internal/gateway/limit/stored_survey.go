@@ -71,7 +71,7 @@ func (s *stateSurvey) advise(earlier *stateSurvey) string {
 	case roster > max(growth, other, 0) && 4*roster >= s.used-earlier.used:
 		return "users, ACL rules, bans and tenants " + verb + "; remove unused users with flotilla user rm, or give the node more memory"
 	case other > max(growth, 0) && 4*other >= s.used-earlier.used:
-		return "queues, streams, wills and other details of sessions " + verb + "; remove unused ones, or give the node more memory"
+		return "queues, streams, deduplication IDs, wills and the subscriptions of clean sessions " + verb + "; remove unused ones, or give the node more memory"
 	case growth == 0:
 		return "the routes of subscriptions " + verb + "; remove unused sessions with flotilla session rm, " +
 			"partition the routes, or give the node more memory"

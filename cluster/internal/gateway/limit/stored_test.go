@@ -239,3 +239,29 @@ func TestStateCanBeDeletedWhilePublishersArePaused(t *testing.T) {
 		}
 	})
 }
+
+func TestCleanSessionsCountAndKeepAnAllowance(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSmallStore(t)
+		dial := func(id string, will int) (*mqttc.Client, error) {
+			return s.connect(mqttc.Options{ClientID: id, Version: mqtt.V311, Clean: true, Will: &mqtt.Will{Topic: "w", Payload: make([]byte, will)}})
+		}
+		var err error
+		for i := 0; err == nil; i++ {
+			if i == 40 {
+				t.Fatal("large wills are not refused")
+			}
+			_, err = dial(fmt.Sprint(i), 60_000)
+			time.Sleep(5 * time.Second)
+		}
+		c, err := dial("modest", 1000)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range 6 {
+			if code := s.grow(c, fmt.Sprint(i)); code.Failed() != (i == 5) {
+				t.Errorf("subscription %d got %s", 20*(i+1), code)
+			}
+		}
+	})
+}

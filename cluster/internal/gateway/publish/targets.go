@@ -26,6 +26,9 @@ func isStream(g router.ShareRoute) bool { return router.IsStream(g.Name) }
 // SessionShards returns the shards with a matching session queue.
 func (m Match) SessionShards() []uint32 { return m.routes.Durable }
 
+// ShareShards returns the shards with a matching shared subscription or stream.
+func (m Match) ShareShards() []uint32 { return m.routes.Shares }
+
 // AnyShard reports whether a shard with a matching queue or stream passes a test.
 func (m Match) AnyShard(test func(shard uint32) bool) bool {
 	return slices.ContainsFunc(m.routes.Durable, test) || slices.ContainsFunc(m.routes.Shares, test)

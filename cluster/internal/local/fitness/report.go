@@ -68,7 +68,7 @@ const (
 	StoredFits Stored = iota
 	// StoredFull means that all nodes must refuse new persistent sessions and new retained topics.
 	StoredFull
-	// StoredOverfull means that they must also refuse new subscriptions of persistent sessions.
+	// StoredOverfull means that they must also refuse new subscriptions, deduplication IDs and large wills.
 	StoredOverfull
 )
 
