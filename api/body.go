@@ -3,12 +3,14 @@ package api
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -17,7 +19,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 )
 
-// bodyStall is how long a client may pause within a body, and how long it may take to read the response to a large one.
+// bodyStall is how long a client may pause within a body, or while it reads a response that holds memory.
 const bodyStall = 30 * time.Second
 
 const jsonType = "application/json"
@@ -27,11 +29,13 @@ type bodyRule struct {
 	schema *huma.Schema // nil if the body is only hashed for an Idempotency-Key
 	limit  int
 	copies int // the memory of a request as a multiple of its body
+	// pause is Options.MemoryWait if the route publishes. Its requests wait for memory before they are read, and not afterwards.
+	pause func() func(context.Context) error
 }
 
 // takeOverBodies returns the rules of the routes that take JSON, by pattern. It turns off huma's own validation, which
 // decodes a whole body before it checks anything, and repeats it in its errors.
-func takeOverBodies(o *huma.OpenAPI) map[string]bodyRule {
+func (s *Server) takeOverBodies(o *huma.OpenAPI) map[string]bodyRule {
 	rules := map[string]bodyRule{}
 	for path, item := range o.Paths {
 		for _, op := range []*huma.Operation{item.Put, item.Post, item.Patch, item.Delete} {
@@ -40,8 +44,11 @@ func takeOverBodies(o *huma.OpenAPI) map[string]bodyRule {
 			}
 			op.SkipValidateBody, op.BodyReadTimeout = true, 0
 			rule := bodyRule{schema: op.RequestBody.Content[jsonType].Schema, limit: int(op.MaxBodyBytes), copies: jsonCopies}
-			if op.OperationID == opApply {
+			switch op.OperationID {
+			case opApply:
 				rule.copies = yamlCopies
+			case opPublish:
+				rule.pause = s.opt.MemoryWait
 			}
 			rules[op.Method+" "+path] = rule
 		}
@@ -74,9 +81,9 @@ func (s *Server) withBody(w http.ResponseWriter, r *http.Request, row accessRow,
 		return
 	}
 	if held.bytes > 0 {
-		w = &hurriedWriter{ResponseWriter: w}
+		w = &hurriedWriter{w, held.pool}
 	}
-	r = r.WithContext(held.attach(r.Context()))
+	r = r.WithContext(held.attach(r.Context(), rule))
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	next(w, r, body)
 }
@@ -97,7 +104,7 @@ func readBody(r *http.Request, from *bodyReader, rule bodyRule, held *reservatio
 	} else if r.ContentLength > 0 {
 		size = r.ContentLength
 	}
-	if p := held.acquire(r.Context(), rule.cost(int(size))); p != nil {
+	if p := held.acquire(r.Context(), rule, int(size)); p != nil {
 		return nil, p
 	}
 	buffer := bytes.NewBuffer(body)
@@ -206,12 +213,24 @@ func (b *bodyReader) discardRest() {
 	}
 }
 
-// hurriedWriter limits the time of a response, so that a client that does not read cannot keep a reservation.
-type hurriedWriter struct{ http.ResponseWriter }
+// hurriedWriter limits the pauses within a response, and its whole time while others wait, so that a slow client cannot
+// keep a reservation.
+type hurriedWriter struct {
+	http.ResponseWriter
+	pool *resource.Pool
+}
 
-func (w *hurriedWriter) Write(b []byte) (int, error) {
-	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(bodyStall)) // some writers have none
-	return w.ResponseWriter.Write(b)
+func (w *hurriedWriter) Write(b []byte) (written int, _ error) {
+	for part := range slices.Chunk(b, 64<<10) {
+		if written == 0 || !w.pool.Contended() {
+			_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(bodyStall)) // some writers have none
+		}
+		n, err := w.ResponseWriter.Write(part)
+		if written += n; err != nil {
+			return written, err
+		}
+	}
+	return written, nil
 }
 
 // Unwrap lets http.ResponseController flush.

@@ -25,7 +25,8 @@ func (r bodyRule) cost(size int) int { return r.copies*size + min(16*size, usual
 
 // reservation is the input memory of one request. That of a small request stays empty.
 type reservation struct {
-	pool  *resource.Pool
+	input *resource.Input
+	pool  *resource.Pool // of bytes
 	bytes int
 	// excess is the server's turn to take more than was reserved, and exceeds says that this request has it.
 	excess  chan struct{}
@@ -34,18 +35,21 @@ type reservation struct {
 
 type reservationKey struct{}
 
-// newReservation returns an empty reservation. A subrequest gets a pool without a limit, because its outer request may
+// newReservation returns an empty reservation. A subrequest gets an account without a limit, because its outer request may
 // hold the memory for which it would wait. The number of those is limited instead.
 func (s *Server) newReservation(ctx context.Context) *reservation {
 	if ctx.Value(subrequestKey{}) != nil {
-		return &reservation{pool: new(resource.Pool), excess: make(chan struct{}, 1)}
+		return &reservation{input: new(resource.Input), excess: make(chan struct{}, 1)}
 	}
-	return &reservation{pool: s.opt.InputMemory, excess: s.excess}
+	return &reservation{input: s.opt.InputMemory, excess: s.excess}
 }
 
-func (h *reservation) attach(ctx context.Context) context.Context {
+func (h *reservation) attach(ctx context.Context, rule bodyRule) context.Context {
 	if h.bytes == 0 {
 		return ctx
+	}
+	if rule.pause != nil {
+		ctx = resource.WithReservation(ctx, h.pool)
 	}
 	return context.WithValue(ctx, reservationKey{}, h)
 }
@@ -57,13 +61,21 @@ func shrinkReservation(ctx context.Context, divisor int) {
 	}
 }
 
-func (h *reservation) acquire(ctx context.Context, bytes int) *problem {
+// acquire reserves the memory for a body of size bytes.
+func (h *reservation) acquire(ctx context.Context, rule bodyRule, size int) *problem {
 	ctx, cancel := context.WithTimeout(ctx, inputWait)
 	defer cancel()
-	if h.pool.Acquire(ctx, bytes) != nil {
+	if rule.pause != nil {
+		if wait := rule.pause(); wait != nil && wait(ctx) != nil {
+			p := newProblem(http.StatusTooManyRequests, view.CodeLimitExceeded, "publishers are paused: see the alarm memory_high")
+			p.RetryAfterMS = retryAfter.Milliseconds()
+			return p
+		}
+	}
+	if h.pool = h.input.For(size); h.pool.Acquire(ctx, rule.cost(size)) != nil {
 		return h.refusal()
 	}
-	h.bytes = bytes
+	h.bytes = rule.cost(size)
 	return nil
 }
 
@@ -104,7 +116,7 @@ func (h *reservation) release() {
 
 func (h *reservation) refusal() *problem {
 	p := newProblem(http.StatusTooManyRequests, view.CodeLimitExceeded, fmt.Sprintf("other large requests and packets are using "+
-		"the node's input memory, whose limit is %d MiB: nothing was changed", h.pool.Limit>>20))
+		"the node's input memory, whose limit is %d MiB: nothing was changed", h.input.Limit>>20))
 	p.Hints = []string{fmt.Sprintf("send fewer large requests at a time, or give the node more memory; "+
 		"requests of up to %d KiB never wait", resource.SmallInput>>10)}
 	p.RetryAfterMS = retryAfter.Milliseconds()

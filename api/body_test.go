@@ -151,15 +151,15 @@ func checkKeywords(t *testing.T, types huma.Registry, s *huma.Schema, where stri
 }
 
 // serveSmall serves a node whose input memory is full with any one reservation.
-func serveSmall(t *testing.T, n Node) (url string, pool *resource.Pool) {
+func serveSmall(t *testing.T, n Node) (url string, input *resource.Input) {
 	t.Helper()
-	pool = &resource.NewLedger(1, 0, 0).Input
+	input = &resource.NewLedger(1, 0, 0).Input
 	t.Cleanup(func() { // after the shutdown
-		if pool.Used() != 0 {
-			t.Errorf("%d bytes are still reserved", pool.Used())
+		if input.Used() != 0 {
+			t.Errorf("%d bytes are still reserved", input.Used())
 		}
 	})
-	return serveWith(t, Options{Node: n, NodeID: "n1", InputMemory: pool}), pool
+	return serveWith(t, Options{Node: n, NodeID: "n1", InputMemory: input}), input
 }
 
 func waitUntil(t *testing.T, what string, done func() bool) {
@@ -204,10 +204,11 @@ func lengthOf(body string) string { return fmt.Sprint("Content-Length: ", len(bo
 
 func TestLargeRequestsWaitAndSmallOnesPass(t *testing.T) {
 	t.Parallel()
-	url, pool := serveSmall(t, apitest.New())
+	url, input := serveSmall(t, apitest.New())
 	body := largeMessage(20 << 10)
 	dense := repeated(`{"topic":"a","properties":{"user":{}}}`, 1000) // takes more than it reserves
-	pool.Add(1)
+	input.For(len(body)).Add(1)
+	input.For(maxBody).Add(1) // for the body without a length
 	waiting := []func(string) (int, string){
 		beginPublish(t, url, lengthOf(body), body),
 		beginPublish(t, url, lengthOf(body)+"\r\nIdempotency-Key: k", body),
@@ -215,13 +216,14 @@ func TestLargeRequestsWaitAndSmallOnesPass(t *testing.T) {
 		beginPublish(t, url, lengthOf(dense), dense),
 		beginPublish(t, url, lengthOf(dense), dense),
 	}
-	waitUntil(t, "all large requests wait", func() bool { return pool.Waiting() == int64(len(waiting)) })
+	waitUntil(t, "all large requests wait", func() bool { return input.Waiting() == int64(len(waiting)) })
 	for header, small := range map[string]string{"Content-Length: 13": `{"topic":"a"}`, "Transfer-Encoding: chunked": "d\r\n{\"topic\":\"a\"}\r\n0\r\n\r\n"} {
 		if status, raw := beginPublish(t, url, header, small)(""); status != 200 {
 			t.Errorf("a small request with %s: %d %s", header, status, raw)
 		}
 	}
-	pool.Release(1)
+	input.For(len(body)).Release(1)
+	input.For(maxBody).Release(1)
 	for i, finish := range waiting {
 		if status, raw := finish(""); status != 200 {
 			t.Errorf("large request %d: %d %.300s", i, status, raw)
@@ -233,9 +235,9 @@ func TestFullInputMemoryRefusesWithItsLimit(t *testing.T) {
 	t.Parallel()
 	f := apitest.New()
 	key := f.Key(t, "root", "admin")
-	url, pool := serveSmall(t, f)
-	pool.Add(1)
-	defer pool.Release(1)
+	url, input := serveSmall(t, f)
+	input.For(maxBody).Add(1)
+	defer input.For(maxBody).Release(1)
 	body := largeMessage(20 << 10)
 	if status, raw := beginPublish(t, url, lengthOf(body)+"\r\nAuthorization: Bearer wrong", body)(""); status != 401 {
 		t.Errorf("with a wrong key: %d %s", status, raw)
@@ -251,9 +253,9 @@ func TestFullInputMemoryRefusesWithItsLimit(t *testing.T) {
 
 func TestStalledSenderGivesWay(t *testing.T) {
 	t.Parallel()
-	url, pool := serveSmall(t, apitest.New())
+	url, input := serveSmall(t, apitest.New())
 	body := largeMessage(40 << 10)
-	stalled := beginPublish(t, url, lengthOf(body), body[:20<<10])
+	stalled, pool := beginPublish(t, url, lengthOf(body), body[:20<<10]), input.For(len(body))
 	waitUntil(t, "the sender has its reservation", pool.Full)
 	if err := pool.Acquire(t.Context(), 1); err != nil {
 		t.Fatal(err)
@@ -267,10 +269,10 @@ func TestStalledSenderGivesWay(t *testing.T) {
 func TestCallerMustStillBeAllowedWhenTheBodyEnds(t *testing.T) {
 	t.Parallel()
 	f := apitest.New()
-	url, pool := serveSmall(t, f)
+	url, input := serveSmall(t, f)
 	body := largeMessage(40 << 10)
 	finish := beginPublish(t, url, lengthOf(body), body[:20<<10])
-	waitUntil(t, "the sender has its reservation", pool.Full)
+	waitUntil(t, "the sender has its reservation", input.For(len(body)).Full)
 	f.Key(t, "root", "admin")
 	if status, raw := finish(body[20<<10:]); status != 401 {
 		t.Errorf("%d %s", status, raw)
@@ -279,12 +281,12 @@ func TestCallerMustStillBeAllowedWhenTheBodyEnds(t *testing.T) {
 
 func TestSubrequestsDoNotWaitForTheirOuterRequest(t *testing.T) {
 	t.Parallel()
-	f, pool := apitest.New(), &resource.NewLedger(1, 0, 0).Input
-	s, err := newServer(Options{Node: f, Access: Access{AllowAnonymous: true}, InputMemory: pool})
+	f, input := apitest.New(), &resource.NewLedger(1, 0, 0).Input
+	s, err := newServer(Options{Node: f, Access: Access{AllowAnonymous: true}, InputMemory: input})
 	if err != nil {
 		t.Fatal(err)
 	}
-	pool.Add(1) // for the outer request
+	input.For(20 << 10).Add(1) // for the outer request
 	outer := context.WithValue(t.Context(), exchangeKey{}, &exchange{request: httptest.NewRequest("POST", base+"/apply", nil)})
 	err = s.withSubrequests(outer, func(ctx context.Context, api *client.Client) error {
 		_, err := api.Publish(ctx, view.Message{Topic: "a", Payload: strings.Repeat("x", 20<<10)})

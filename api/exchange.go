@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 )
 
 // exchange is what a handler behind huma cannot see of its request and answer.
@@ -21,6 +22,7 @@ type exchange struct {
 	fields []string    // asked for with fields=
 
 	request *http.Request
+	memory  *resource.Response // nil without a request
 
 	listed   bool   // the response is a page of a list
 	turnDone func() // set while the request has a turn; see ListAdmitter
@@ -31,7 +33,9 @@ type exchangeKey struct{}
 // exchanging gives a handler its exchange.
 func exchanging(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ex := &exchange{header: w.Header(), request: r}
+		ctx, memory := resource.WithResponse(r.Context())
+		defer memory.Release()
+		ex := &exchange{header: w.Header(), request: r, memory: memory}
 		if r.URL.RawQuery != "" {
 			q := r.URL.Query()
 			ex.stale = q.Get("consistency") == "stale"
@@ -39,7 +43,7 @@ func exchanging(h http.Handler) http.Handler {
 				ex.fields = strings.Split(f, ",")
 			}
 		}
-		r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, ex))
+		r = r.WithContext(context.WithValue(ctx, exchangeKey{}, ex))
 		dropTenantParam(r)
 		begun := &begunBody{ReadCloser: r.Body}
 		r.Body = begun

@@ -18,6 +18,9 @@ type turnWriter struct {
 
 func (w turnWriter) Write(b []byte) (int, error) {
 	w.ex.endTurn()
+	if pool := w.ex.memory.Encoded(); pool != nil {
+		return (&hurriedWriter{w.ResponseWriter, pool}).Write(b)
+	}
 	return w.ResponseWriter.Write(b)
 }
 

@@ -67,8 +67,10 @@ func (publishedBody) Schema(r huma.Registry) *huma.Schema {
 	}}
 }
 
+const opPublish = "publish"
+
 func (s *Server) messageRoutes(a huma.API) {
-	op := operation("publish", "/messages", "Publish a message or a list of up to 1000. Like a PUBACK, the "+
+	op := operation(opPublish, "/messages", "Publish a message or a list of up to 1000. Like a PUBACK, the "+
 		"response follows the commit", 413, 422, 429, 507)
 	op.Method = http.MethodPost
 	op.MaxBodyBytes = maxBody

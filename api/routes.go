@@ -61,7 +61,7 @@ func (s *Server) routes() error {
 	s.manifestRoutes(a)
 	s.effectsRoute(a)
 	s.auditRoutes(a)
-	s.huma, s.actions, s.bodies = a, actionsOf(a.OpenAPI()), takeOverBodies(a.OpenAPI())
+	s.huma, s.actions, s.bodies = a, actionsOf(a.OpenAPI()), s.takeOverBodies(a.OpenAPI())
 	document(a.OpenAPI())
 
 	schemas := a.OpenAPI().Components.Schemas.Map()

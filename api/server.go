@@ -34,7 +34,9 @@ type Options struct {
 	// History serves /history.
 	History Historian
 	// InputMemory is the account in which large requests reserve their memory. Nil: no limit.
-	InputMemory *resource.Pool
+	InputMemory *resource.Input
+	// MemoryWait returns what a large publish must wait for before it is read, or nil. It may be nil itself.
+	MemoryWait func() func(context.Context) error
 
 	// Version stands in the OpenAPI document.
 	Version string
@@ -88,7 +90,7 @@ func NewServer(opt Options) (*Server, error) {
 	}
 	s := &Server{opt: opt, lg: opt.Logger, mux: &routeMux{ServeMux: http.NewServeMux()}, answers: newAnswers(time.Now)}
 	s.predictions, s.tenantPredictions = make(chan struct{}, maxComposites), make(chan struct{}, maxComposites)
-	s.opt.InputMemory, s.excess = cmp.Or(opt.InputMemory, new(resource.Pool)), make(chan struct{}, 1)
+	s.opt.InputMemory, s.excess = cmp.Or(opt.InputMemory, new(resource.Input)), make(chan struct{}, 1)
 	if s.lg == nil {
 		s.lg = zap.NewNop()
 	}

@@ -78,6 +78,9 @@ type Node struct {
 	startedWithOldAccess bool // according to node.json
 }
 
+// MemoryWait returns what a publisher must wait for while the node's memory is short, and otherwise nil.
+func (n *Node) MemoryWait() func(context.Context) error { return n.limits.MemoryWait() }
+
 // Addrs are the bound addresses of a node. The address of a port that is off is "".
 type Addrs struct {
 	Cluster, MQTT, MQTTS string

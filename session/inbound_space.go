@@ -101,8 +101,8 @@ func (c *Conn) setAside(p waitingPublish) bool {
 
 // repeats reports whether p is a retransmission of first. Some MQTT 3 clients send one whenever a timer expires.
 func (p *waitingPublish) repeats(first waitingPublish) bool {
-	return p.QoS > 0 && p.PacketID == first.PacketID && p.QoS == first.QoS && p.ContentSize == first.ContentSize &&
-		bytes.Equal(p.Topic, first.Topic) && bytes.Equal(p.Payload, first.Payload)
+	return p.QoS > 0 && p.PacketID == first.PacketID && p.QoS == first.QoS && bytes.Equal(p.Topic, first.Topic) &&
+		p.ContentSize+len(p.Payload) == first.ContentSize+len(first.Payload) && (first.Content != nil || bytes.Equal(p.Payload, first.Payload))
 }
 
 // answerAhead proposes the answer to a job, whose acknowledgement has to follow those of the waiting publishes.

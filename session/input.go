@@ -45,6 +45,8 @@ func newLargePacket(c *Conn, p mqtt.Large) *largePacket {
 	return &largePacket{Large: p, conn: c, turn: make(chan struct{}, 1)}
 }
 
+func (l *largePacket) pool() *resource.Pool { return l.conn.srv.cfg.Ledger.Input.For(l.Size) }
+
 func (l *largePacket) lock()   { l.turn <- struct{}{} }
 func (l *largePacket) unlock() { <-l.turn }
 
@@ -59,6 +61,9 @@ func (s *stager) Stage(p mqtt.Large) (mqtt.Stage, error) {
 		if err := l.awaitLimits(); err != nil {
 			return nil, err
 		}
+	}
+	if p.Kept == 0 { // it arrives in a file, and needs memory only afterwards
+		return l, nil
 	}
 	if err := l.reserve(); err != nil {
 		return nil, err
@@ -90,7 +95,7 @@ func (l *largePacket) awaitLimits() error {
 // reserve waits for the packet's memory, and allocates its buffer. A spooled payload passes through memory in parts, so
 // it counts like the largest one that is not spooled.
 func (l *largePacket) reserve() error {
-	input, bytes := &l.conn.srv.cfg.Ledger.Input, inputCopies*max(l.Kept, min(l.Size, command.LargePayload))
+	input, bytes := l.pool(), inputCopies*max(l.Kept, min(l.Size, command.LargePayload))
 	if !input.TryAcquire(bytes) {
 		if err := l.await(func(ctx context.Context) error { return input.Acquire(ctx, bytes) }); err != nil {
 			return err
@@ -106,10 +111,14 @@ func (l *largePacket) reserve() error {
 }
 
 func (l *largePacket) await(wait func(context.Context) error) error {
+	pingEvery := l.conn.params.hiddenPingInterval()
 	if l.Type == mqtt.TypePublish && l.QoS == 0 {
 		l.conn.inbound.beginQoS0Burst()
+		if pingEvery != 0 { // the client may have closed its socket, which a write would reset, with the rest of the packet
+			pingEvery = time.Duration(l.conn.params.keepAliveS) * time.Second * 2 / 3
+		}
 	}
-	return l.conn.awaitUnread(wait)
+	return l.conn.awaitUnread(wait, pingEvery)
 }
 
 // giveWay moves a packet that is still arriving to a file if others need its memory.
@@ -121,19 +130,17 @@ func (l *largePacket) giveWay() {
 	if l.timer == nil {
 		return
 	}
-	if !cfg.Ledger.Input.Full() {
+	if !l.pool().Full() {
 		l.timer.Reset(slowInput)
 		return
 	}
-	if l.Kept > 0 {
-		file := cfg.spoolFor(l.buf, l.Kept)
-		if (file == nil || isLost(file)) && !l.deferred { // a sender that is merely slow can still finish
-			l.deferred = true
-			l.timer.Reset(cfg.WriteTimeout)
-			return
-		}
-		l.file = file
+	file := cfg.spoolFor(l.buf, l.Kept)
+	if (file == nil || isLost(file)) && !l.deferred { // a sender that is merely slow can still finish
+		l.deferred = true
+		l.timer.Reset(cfg.WriteTimeout)
+		return
 	}
+	l.file = file
 	l.free()
 }
 
@@ -178,7 +185,7 @@ func (l *largePacket) stopTimer() {
 	}
 }
 
-// End implements mqtt.Stage. A packet that has given way waits for memory again.
+// End implements mqtt.Stage. A packet that has arrived in a file waits for memory now.
 func (l *largePacket) End() ([]byte, error) {
 	if l.stopTimer(); l.reserved > 0 {
 		return l.buf, nil
@@ -220,18 +227,18 @@ func (l *largePacket) free() {
 	if l.pooled != nil {
 		inputBuffers.Put(l.pooled)
 	}
-	l.conn.srv.cfg.Ledger.Input.Release(l.reserved)
+	l.pool().Release(l.reserved)
 	l.reserved, l.buf, l.pooled = 0, nil, nil
 }
 
 // untilOutcome keeps the memory for the copies of a publish reserved until done is called, unless done is nil. It
 // also returns the context in which the backend gets the publish.
 func (l *largePacket) untilOutcome(done func(Outcome)) (context.Context, func(Outcome)) {
-	ctx := resource.WithReservation(l.conn.life.ctx)
+	ctx := resource.WithReservation(l.conn.life.ctx, l.pool())
 	if done == nil {
 		return ctx, nil
 	}
-	input, copies := &l.conn.srv.cfg.Ledger.Input, l.reserved/inputCopies*(inputCopies-1)
+	input, copies := l.pool(), l.reserved/inputCopies*(inputCopies-1)
 	l.reserved -= copies
 	return ctx, func(o Outcome) {
 		input.Release(copies)

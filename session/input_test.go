@@ -18,7 +18,7 @@ import (
 var picture = strings.Repeat("0123456789", 10_000)
 
 // runInput runs a test on a node with memory for one large packet at a time, which must be free in the end.
-func runInput(t *testing.T, change func(*session.Config), fn func(*rig, *resource.Pool)) {
+func runInput(t *testing.T, change func(*session.Config), fn func(*rig, *resource.Input)) {
 	t.Helper()
 	ledger := resource.NewLedger(1, 0, 0)
 	runCfg(t, func(cfg *session.Config) {
@@ -53,7 +53,7 @@ func (r *rig) sendHalf(c *sessiontest.Client, p mqtt.Packet) (rest func()) {
 }
 
 func TestLargePacketWaitsForTheOutcomeOfAnother(t *testing.T) {
-	runInput(t, nil, func(r *rig, input *resource.Pool) {
+	runInput(t, nil, func(r *rig, input *resource.Input) {
 		first, second, small := r.camera("first", 0), r.camera("second", 3), r.camera("small", 0)
 		r.cl.Set(func(f *sessiontest.Faults) { f.Hold = true })
 		first.MustSend(r.T, pub("cam", picture, 1, 1))
@@ -91,7 +91,7 @@ func TestSlowSenderGivesWay(t *testing.T) {
 		"properties": {Topic: []byte("slow"), Payload: []byte(huge), QoS: 1, PacketID: 1, Props: props},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runInput(t, nil, func(r *rig, _ *resource.Pool) {
+			runInput(t, nil, func(r *rig, _ *resource.Input) {
 				sub, slow, fast := r.camera("sub", 0), r.camera("slow", 0), r.camera("fast", 0)
 				sub.Subscribe(t, 0, "slow")
 				rest := r.sendHalf(slow, p)
@@ -108,13 +108,13 @@ func TestSlowSenderGivesWay(t *testing.T) {
 }
 
 func TestLargeConnectReservesItsMemory(t *testing.T) {
-	runInput(t, nil, func(r *rig, input *resource.Pool) {
+	runInput(t, nil, func(r *rig, input *resource.Input) {
 		c, other := r.nodes[0].DialPipe(mqtt.V5, 1<<20), r.camera("other", 0)
 		rest := r.sendHalf(c, &mqtt.Connect{Version: mqtt.V5, ClientID: "c", Will: &mqtt.Will{Topic: "w", Payload: []byte(picture[:60_000])}})
 		if input.Used() < 60_000 {
 			r.Errorf("%d bytes are reserved", input.Used())
 		}
-		other.MustSend(r.T, pub("cam", picture, 1, 1))
+		other.MustSend(r.T, pub("cam", picture[:60_000], 1, 1))
 		r.expectPubacks(other, 1, 1)
 		rest()
 		ack := expect[*mqtt.Connack](r, c)
@@ -127,7 +127,7 @@ func TestLargeConnectReservesItsMemory(t *testing.T) {
 func TestStalledSenderWithoutDiskSpaceIsNotAcknowledged(t *testing.T) {
 	runInput(t, func(cfg *session.Config) {
 		cfg.Spool = func() (session.Spool, error) { return &lostSpool{lost: true}, nil }
-	}, func(r *rig, _ *resource.Pool) {
+	}, func(r *rig, _ *resource.Input) {
 		slow, stalled, fast := r.camera("slow", 0), r.camera("stalled", 0), r.camera("fast", 0)
 		rest := r.sendHalf(slow, pub("cam", picture, 1, 1))
 		time.Sleep(5 * time.Second)
@@ -146,7 +146,7 @@ func TestStalledSenderWithoutDiskSpaceIsNotAcknowledged(t *testing.T) {
 }
 
 func TestRateLimitedPublisherHoldsNoMemory(t *testing.T) {
-	runInput(t, func(cfg *session.Config) { cfg.ClientBytes = 1000 }, func(r *rig, input *resource.Pool) {
+	runInput(t, func(cfg *session.Config) { cfg.ClientBytes = 1000 }, func(r *rig, input *resource.Input) {
 		c := r.camera("c", 0)
 		c.MustSend(r.T, pub("cam", picture, 1, 1), pub("cam", picture, 1, 2))
 		time.Sleep(time.Minute)
@@ -169,7 +169,7 @@ func TestPublisherWaitsForTheWatermarkBeforeItReserves(t *testing.T) {
 				return ctx.Err()
 			}
 		}
-	}, func(r *rig, input *resource.Pool) {
+	}, func(r *rig, input *resource.Input) {
 		short.Store(true)
 		c := r.camera("c", 0)
 		c.MustSend(r.T, pub("cam", picture, 1, 1))
@@ -188,7 +188,7 @@ func TestPublishersThatWaitForDiskSpaceHoldNoReservation(t *testing.T) {
 			files.Add(1)
 			return new(memorySpool), nil
 		}
-	}, func(r *rig, _ *resource.Pool) {
+	}, func(r *rig, _ *resource.Input) {
 		const cameras = 40 // more than may wait in memory
 		payload, sub, other := strings.Repeat(picture, 5), r.camera("sub", 0), r.camera("other", 0)
 		sub.Subscribe(r.T, 1, "full")
@@ -214,12 +214,12 @@ func TestPublishersThatWaitForDiskSpaceHoldNoReservation(t *testing.T) {
 }
 
 func TestTakeoverReadsPastAWaitingPacket(t *testing.T) {
-	runInput(t, nil, func(r *rig, input *resource.Pool) {
+	runInput(t, nil, func(r *rig, input *resource.Input) {
 		sub, c := r.camera("sub", 0), r.nodes[0].DialPipe(mqtt.V5, 1<<20)
 		sub.Subscribe(r.T, 0, "#")
 		c.Connect(r.T, &mqtt.Connect{ClientID: "c", CleanStart: true, Will: &mqtt.Will{Topic: "will", Payload: []byte("x")}})
-		input.Add(1)
-		defer input.Release(1)
+		input.For(len(picture)).Add(1)
+		defer input.For(len(picture)).Release(1)
 		c.MustSend(r.T, pub("cam", picture, 0, 0), &mqtt.Disconnect{})
 		settle()
 		key := command.SessionKey{ClientID: "c"}
@@ -258,4 +258,34 @@ func TestIdleConnectionKeepsNoPacket(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestShortWaitsForMemoryAddUpToAPingresp(t *testing.T) {
+	runInput(t, func(cfg *session.Config) {
+		cfg.MemoryWait = func() func(context.Context) error {
+			return func(context.Context) error { time.Sleep(time.Second); return nil }
+		}
+	}, func(r *rig, _ *resource.Input) {
+		c := r.camera("c", 6)
+		for range 8 {
+			c.MustSend(r.T, pub("cam", picture, 0, 0))
+		}
+		began := time.Now()
+		if expect[*mqtt.Pingresp](r, c); time.Since(began) != 4*time.Second {
+			r.Errorf("the PINGRESP came after %v, want two thirds of the keep-alive", time.Since(began))
+		}
+		time.Sleep(5 * time.Second)
+	})
+}
+
+func TestSpooledPayloadArrivesWithoutAReservation(t *testing.T) {
+	runInput(t, nil, func(r *rig, input *resource.Input) {
+		c := r.camera("c", 0)
+		rest := r.sendHalf(c, pub("cam", strings.Repeat(picture, 6), 1, 1))
+		if input.Used() != 0 {
+			r.Errorf("%d bytes are reserved", input.Used())
+		}
+		rest()
+		r.expectPubacks(c, 1, 1)
+	})
 }

@@ -9,7 +9,7 @@ import (
 
 // awaitUnread returns the result of wait, during which the rest of a packet stays in the socket. The keep-alive does
 // not apply meanwhile. Unlike throttle it reads nothing ahead, because thousands of connections may wait at once.
-func (c *Conn) awaitUnread(wait func(context.Context) error) error {
+func (c *Conn) awaitUnread(wait func(context.Context) error, pingEvery time.Duration) error {
 	rd := &c.reader
 	if c.params.ref.Epoch == 0 { // the client has not logged in
 		ctx, cancel := context.WithDeadline(c.life.ctx, c.params.meta.AcceptedAt.Add(rd.cfg.ConnectTimeout))
@@ -21,7 +21,7 @@ func (c *Conn) awaitUnread(wait func(context.Context) error) error {
 	c.inbound.endTurn()
 	c.scheduler.setThrottled(true)
 	defer c.scheduler.setThrottled(false)
-	defer c.answerUnreadPings()()
+	defer c.answerUnreadPings(pingEvery)()
 	err := wait(c.life.ctx)
 	now := rd.now()
 	if listening {
@@ -34,22 +34,26 @@ func (c *Conn) awaitUnread(wait func(context.Context) error) error {
 	return err
 }
 
-// answerUnreadPings sends a PINGRESP at each hiddenPingInterval until stop is called. The client's PINGREQ can only
+// answerUnreadPings sends a PINGRESP at each interval of waiting until stop is called. The client's PINGREQ can only
 // follow the packet that waits.
-func (c *Conn) answerUnreadPings() (stop func()) {
-	interval := c.params.hiddenPingInterval()
+func (c *Conn) answerUnreadPings(interval time.Duration) (stop func()) {
 	if interval == 0 {
 		return func() {}
+	}
+	rd, now := &c.reader, c.reader.now()
+	if rd.beginThrottle(now); rd.hiddenPingAt == 0 {
+		rd.hiddenPingAt = now + int64(interval)
 	}
 	var timer *time.Timer // guarded by mu; nil after stop
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	timer = time.AfterFunc(interval, func() {
+	timer = time.AfterFunc(time.Duration(rd.hiddenPingAt-now), func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if timer == nil || c.life.isClosing() {
 			return
 		}
+		rd.hiddenPingAt = rd.now() + int64(interval)
 		if timer.Reset(interval); !c.writer.responsesFullLocked() {
 			c.writer.appendLocked(&mqtt.Pingresp{})
 			c.writer.flushLocked()
@@ -59,7 +63,7 @@ func (c *Conn) answerUnreadPings() (stop func()) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		timer.Stop()
-		timer = nil
+		timer, rd.readAheadAt = nil, rd.now()+int64(aheadAfter)
 	}
 }
 

@@ -65,13 +65,16 @@ func (rd *reader) next(polling bool) (mqtt.Packet, error) {
 	if rd.codec.Ready() {
 		return rd.codec.Next()
 	}
-	since := rd.now()
+	since, lostBefore := rd.now(), rd.life.lost.Load()
 	rd.beginWait(since)
 	p, err := rd.codec.Next()
 	if !errors.Is(err, socket.ErrQuiet) && (!polling || !isTimeout(err)) {
 		rd.endWait()
 	}
 	if lost := rd.life.lost.Load(); lost != 0 {
+		if lostBefore != 0 {
+			since += lost - lostBefore // the packet has waited that long for the node
+		}
 		rd.waited += rd.now() - max(since, lost)
 	}
 	return p, err

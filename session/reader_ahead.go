@@ -67,9 +67,7 @@ func (rd *reader) readingAhead(wait func() bool, reply func(mqtt.Packet) bool, o
 		return wait()
 	}
 	now := rd.now()
-	if rd.readAheadAt == 0 || now-rd.readAheadAt > int64(aheadAfter) { // successive short waits add up
-		rd.readAheadAt, rd.hiddenPingAt = now+int64(aheadAfter), 0
-	}
+	rd.beginThrottle(now)
 	w := &watcher{reader: rd, reply: reply, onInput: onInput, pause: pause, stop: make(chan struct{}), done: make(chan struct{})}
 	timer := time.AfterFunc(min(time.Duration(rd.readAheadAt-now), pause), w.run)
 	defer func() {
@@ -78,6 +76,13 @@ func (rd *reader) readingAhead(wait func() bool, reply func(mqtt.Packet) bool, o
 		}
 	}()
 	return wait()
+}
+
+// beginThrottle restarts the timers of a waiting reader, unless it has just waited: successive short waits add up.
+func (rd *reader) beginThrottle(now int64) {
+	if rd.readAheadAt == 0 || now-rd.readAheadAt > int64(aheadAfter) {
+		rd.readAheadAt, rd.hiddenPingAt = now+int64(aheadAfter), 0
+	}
 }
 
 // run reads until the wait or the input ends. A read error comes again when the reader gets there.

@@ -41,7 +41,7 @@ func (ad *Admin) SelectDelayed(ctx context.Context, sel view.DelayedSelector, q 
 		}
 		var seconds uint32
 		seconds, d.Msg.Topic, _ = router.SplitDelayed(d.Msg.Topic)
-		m, err := scannedMessage(&d.Msg)
+		m, err := ad.scannedMessage(ctx, &d.Msg)
 		if errors.Is(err, origin.ErrPayloadGone) { // it was published or cancelled meanwhile
 			return false, nil
 		}

@@ -62,7 +62,7 @@ func (ad *Admin) QueueMessages(ctx context.Context, ref view.QueueRef, q view.Qu
 			}
 			e := &a.Entries[i]
 			at.inbox, at.seq = a.Inbox, e.Seq
-			m, err := ad.queueMessage(part, at, e, a.Now)
+			m, err := ad.queueMessage(ctx, part, at, e, a.Now)
 			if errors.Is(err, origin.ErrPayloadGone) { // it has left the queue meanwhile
 				continue
 			}
@@ -78,7 +78,8 @@ func (ad *Admin) QueueMessages(ctx context.Context, ref view.QueueRef, q view.Qu
 	return page, nil
 }
 
-func (ad *Admin) queueMessage(part state.QueueRef, id queueMessageID, e *state.QueueEntry, clock int64) (m view.QueueMessage, err error) {
+func (ad *Admin) queueMessage(ctx context.Context, part state.QueueRef, id queueMessageID, e *state.QueueEntry, clock int64,
+) (m view.QueueMessage, err error) {
 	m = view.QueueMessage{
 		ID: id.String(), Partition: int(id.partition), State: "queued", Member: e.Member, Failures: e.Failures,
 		Reason: e.Reason.String(), ExpiresAt: dateOf(e.ExpiresAt, clock, ad.Now()),
@@ -94,7 +95,7 @@ func (ad *Admin) queueMessage(part state.QueueRef, id queueMessageID, e *state.Q
 	if e.Msg.Body.Size != 0 {
 		e.Msg.Content = ad.payloads.PartitionContent(part.Tenant, part.Key, &e.Msg)
 	}
-	m.StoredMessage, err = scannedMessage(&e.Msg)
+	m.StoredMessage, err = ad.scannedMessage(ctx, &e.Msg)
 	return m, err
 }
 

@@ -73,6 +73,9 @@ func (ad *Admin) RetainedMessage(ctx context.Context, topic string, stale bool) 
 		return out, false, view.Refuse(view.CodeInvalid, "the payload of %d bytes is too large for a "+
 			"response: subscribe to the topic to read it", m.Body.Size)
 	}
+	if err := ad.addToResponse(ctx, m, 0); err != nil {
+		return out, false, err
+	}
 	whole := m.Payload
 	if m.Body.Size != 0 {
 		whole = make([]byte, m.Body.Size)

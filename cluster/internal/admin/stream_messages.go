@@ -9,6 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group/origin"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group/payload"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -39,7 +40,7 @@ func (ad *Admin) StreamMessages(ctx context.Context, name string, r view.TimeRan
 		if !matches(d.Msg.Topic) {
 			return false, nil
 		}
-		m, err := scannedMessage(&d.Msg)
+		m, err := ad.scannedMessage(ctx, &d.Msg)
 		if errors.Is(err, origin.ErrPayloadGone) {
 			p.gap++
 			return false, nil
@@ -71,8 +72,24 @@ func visibleID(m *command.Message) (id string) {
 	return id
 }
 
+// addToResponse reserves the memory for a message in a response that may grow to usual bytes.
+func (ad *Admin) addToResponse(ctx context.Context, m *command.Message, usual int) error {
+	size, pool := len(m.Topic)+len(m.Props), &ad.Ledger.Deliveries.Responses
+	if m.PayloadSize() <= wholeMost {
+		size += m.PayloadSize()
+	}
+	if resource.AddToResponse(ctx, pool, size, usual) != nil {
+		return fmt.Errorf("other large responses are using the node's memory for responses, whose limit is %d MiB: %w",
+			pool.Limit>>20, view.ErrLimitExceeded)
+	}
+	return nil
+}
+
 // scannedMessage converts a message. It leaves out a payload above wholeMost.
-func scannedMessage(m *command.Message) (out view.StoredMessage, err error) {
+func (ad *Admin) scannedMessage(ctx context.Context, m *command.Message) (out view.StoredMessage, err error) {
+	if err := ad.addToResponse(ctx, m, scanPageBytes); err != nil {
+		return out, err
+	}
 	whole := m.Payload
 	if m.Body.Size != 0 && m.Body.Size <= wholeMost {
 		whole = make([]byte, m.Body.Size)

@@ -8,7 +8,7 @@ import (
 
 func TestInputIsGrantedInTheOrderOfArrival(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		input, granted := &NewLedger(10, 0, 0).Input, make(chan int, 4)
+		input, granted := NewLedger(10, 0, 0).Input.For(0), make(chan int, 4)
 		if !input.TryAcquire(25) || input.TryAcquire(1) {
 			t.Fatal("only the request that fills the account may exceed its limit")
 		}
@@ -32,8 +32,17 @@ func TestInputIsGrantedInTheOrderOfArrival(t *testing.T) {
 }
 
 func TestLedgerWithoutABudgetHasNoLimit(t *testing.T) {
-	input := &NewBudget(0).NewLedger().Input
+	input := NewBudget(0).NewLedger().Input.For(0)
 	if !input.TryAcquire(1<<30) || input.Acquire(t.Context(), 1<<30) != nil || input.Full() {
 		t.Error("input was held back")
+	}
+}
+
+func TestInputWaitsOnlyForItsOwnSizeClass(t *testing.T) {
+	input := &NewLedger(3*mib, 0, 0).Input
+	for _, size := range []int{20 * mib, 400 * kib, 20 * kib} {
+		if pool := input.For(size); !pool.TryAcquire(80*mib) || pool.TryAcquire(1) {
+			t.Errorf("input of %d bytes waits for larger input, or has no limit", size)
+		}
 	}
 }

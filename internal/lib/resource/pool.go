@@ -37,6 +37,9 @@ func (p *Pool) Waiting() int64 { return p.waiting.Load() }
 // Full reports whether the limit is reached.
 func (p *Pool) Full() bool { return p.fullAt(p.Used()) }
 
+// Contended reports whether callers wait for what others hold.
+func (p *Pool) Contended() bool { return p.Waiting() > 0 && p.Full() }
+
 func (p *Pool) fullAt(used int64) bool { return p.Limit > 0 && used >= p.Limit }
 
 // Set replaces the bytes in use, for memory that is measured and that nobody waits for.

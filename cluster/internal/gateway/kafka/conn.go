@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
@@ -38,6 +39,7 @@ type conn struct {
 	client   *session.Consumer // nil until the login
 	sasl     bool              // a SaslHandshake has succeeded
 	reserved int               // the input memory of the request in progress
+	pool     *resource.Pool    // of reserved
 	readers  map[partitionKey]*reader
 	changed  chan struct{}             // a reader has something to look at
 	allowed  sync.Map                  // the names of the streams that the client could read at the last check

@@ -22,13 +22,14 @@ func (c *conn) readRequest(ctx context.Context, h *header) (kmsg.Request, error)
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	bytes := requestCopies * min(h.body, maxRequest) // only Produce is larger, and its records are discarded
-	if c.InputMemory.Acquire(ctx, bytes) != nil {
+	c.pool = c.InputMemory.For(min(h.body, maxRequest))
+	if c.pool.Acquire(ctx, bytes) != nil {
 		return nil, violated(closedTooLarge, "a request of %d bytes found no room in the node's input memory, whose limit is %d MiB",
 			h.size, c.InputMemory.Limit>>20)
 	}
 	c.reserved = bytes
 	_ = c.socket.SetReadDeadline(time.Now().Add(transferTimeout)) // the wait was not the client's fault
-	upload := c.InputMemory.Upload(c.in, func() { _ = c.socket.SetReadDeadline(time.Now()) })
+	upload := c.pool.Upload(c.in, func() { _ = c.socket.SetReadDeadline(time.Now()) })
 	req, err := c.readBody(upload, h)
 	if slow := upload.Stop(); slow != nil {
 		return nil, violated(closedTimeout, "%v", slow)
@@ -50,7 +51,7 @@ func (c *conn) readBody(from io.Reader, h *header) (kmsg.Request, error) {
 // releaseInput ends the reservation of the request in progress, if it has one.
 func (c *conn) releaseInput() {
 	if c.reserved > 0 {
-		c.InputMemory.Release(c.reserved)
+		c.pool.Release(c.reserved)
 		c.reserved = 0
 	}
 }

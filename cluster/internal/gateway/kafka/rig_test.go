@@ -74,7 +74,7 @@ func run(t *testing.T, configure func(*session.Config), test func(*rig)) {
 		r.co = NewCoordinator(ctx, r.serving.Go, r, zap.NewNop(), r.reg)
 		r.server = NewServer(Config{
 			Sessions: r.sessions, Streams: r, Payloads: r, Groups: r, ClusterID: func() string { return "c" },
-			Logger: zap.NewNop(), Registerer: r.reg, InputMemory: &resource.Pool{Limit: 1, FIFO: true},
+			Logger: zap.NewNop(), Registerer: r.reg, InputMemory: &resource.NewLedger(1, 0, 0).Input,
 		})
 		defer func() {
 			cancel()

@@ -38,7 +38,7 @@ type Config struct {
 	// Admission may be nil.
 	Admission *admission.Controller
 	// InputMemory is the account in which large requests reserve their memory. Nil means no limit.
-	InputMemory *resource.Pool
+	InputMemory *resource.Input
 	// ClusterID is what clients are told as the ID of the cluster.
 	ClusterID func() string
 	Logger    *zap.Logger
@@ -56,7 +56,7 @@ type Server struct {
 
 // NewServer returns a Server, and registers its metrics.
 func NewServer(cfg Config) *Server {
-	cfg.Logger, cfg.InputMemory = sampled(cfg.Logger), cmp.Or(cfg.InputMemory, new(resource.Pool))
+	cfg.Logger, cfg.InputMemory = sampled(cfg.Logger), cmp.Or(cfg.InputMemory, new(resource.Input))
 	return &Server{
 		Config: cfg, met: newMetrics(cfg.Registerer), decoding: make(chan struct{}, maxDecoding),
 		catalog: catalog{streams: cfg.Streams, known: map[topicKey]*topic{}},

@@ -279,7 +279,7 @@ func TestMemoryHighLetsReservedInputFinish(t *testing.T) {
 			_, err := pub.Publish(t.Context(), &mqtt.Publish{Topic: []byte("a"), QoS: 1, Payload: make([]byte, 100_000)})
 			answers <- err
 		}
-		input := &n.Ledger.Input
+		input := n.Ledger.Input.For(100_000)
 		input.Add(int(input.Limit))
 		go publish()
 		clustertest.WaitFor(t, 5*time.Second, "the packet to wait for its reservation", func() string {

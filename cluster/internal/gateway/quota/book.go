@@ -2,14 +2,17 @@ package quota
 
 import (
 	"context"
+	"fmt"
 	"hash/maphash"
 	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -125,15 +128,26 @@ func (b *Book) AdmitSession(ctx context.Context, key command.SessionKey) error {
 	return nil
 }
 
-// Pace holds a publish that comes from no connection to the rates of its tenant, and counts it.
+var errGaveWay = fmt.Errorf("the tenant has reached its rate limit, and other requests wait for this one's memory: %w", view.ErrLimitExceeded)
+
+// Pace holds a publish that comes from no connection to the rates of its tenant, and counts it. It refuses instead of
+// waiting while other requests need the memory that this one has reserved.
 func (b *Book) Pace(ctx context.Context, tenant string, bytes int) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	a := b.account(tenant)
+	if resource.GivesWay(ctx, false) {
+		return errGaveWay
+	}
 	if wait := a.Take(bytes); wait != nil {
-		if err := wait(ctx); err != nil {
-			return err
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		if resource.GivesWay(ctx, true) {
+			cancel(errGaveWay) // the wait returns its ticket
+		}
+		if wait(ctx) != nil || ctx.Err() != nil {
+			return context.Cause(ctx)
 		}
 	}
 	a.Count(1, bytes)

@@ -13,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
@@ -168,6 +169,27 @@ func TestPublishesThatAreGivenUpCostNothing(t *testing.T) {
 		}
 		if _, sum := f.flow(time.Millisecond); sum < 45 || sum > 55 {
 			f.Errorf("%d messages in five seconds", sum)
+		}
+	})
+}
+
+func TestRateLimitKeepsNoMemoryThatOthersWaitFor(t *testing.T) {
+	withFleet(t, command.QuotaMessages, 10, func(f *fleet) {
+		pool := &resource.Pool{Limit: 1}
+		pool.Add(1)
+		defer pool.Release(1)
+		batch := func() (err error) {
+			for i := 0; i < 100 && err == nil; i++ {
+				err = f.books[0].Pace(resource.WithReservation(f.Context(), pool), "", 1)
+			}
+			return err
+		}
+		if err := batch(); err != nil {
+			f.Errorf("alone: %v", err)
+		}
+		go func() { _ = pool.Acquire(f.Context(), 1) }()
+		if err := batch(); err == nil {
+			f.Error("the batch has waited in front of another request")
 		}
 	})
 }

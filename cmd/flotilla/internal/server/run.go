@@ -203,7 +203,7 @@ func (p *process) serveAPI(l net.Listener, cfg *config.Config, reg *prometheus.R
 	p.api, err = api.NewServer(api.Options{
 		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access, History: p.node.History,
 		NodeID: p.node.ID(), Version: p.version, Gatherer: reg, Registerer: reg, Logger: p.lg.Named("api"), Access: p.port.access,
-		AuditLogger: unfiltered(p.lg.Named("api")), InputMemory: &p.node.Ledger.Input,
+		AuditLogger: unfiltered(p.lg.Named("api")), InputMemory: &p.node.Ledger.Input, MemoryWait: p.node.MemoryWait,
 	})
 	if err != nil {
 		return err
