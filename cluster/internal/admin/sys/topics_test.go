@@ -103,6 +103,11 @@ func testSysTopics(t *testing.T) {
 				return topic + " is missing"
 			}
 		}
+		for _, topic := range []string{"brokers", "brokers/" + n.ID() + "/state", "brokers/" + n.ID() + "/version", "cluster/health", "cluster/leader", "cluster/members"} {
+			if values.get("$SYS/"+topic) == "" {
+				return topic + " is missing"
+			}
+		}
 		return ""
 	})
 	number := regexp.MustCompile(`^[0-9]+(\.[0-9]+)?$`)
