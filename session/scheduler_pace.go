@@ -9,7 +9,7 @@ import (
 const (
 	// crowdedPumps is the number of running pumps from which those with a backlog or a burst of broadcasts are paced.
 	crowdedPumps = 64
-	// pagesPerRound is how many paced pumps start for each processor and each pass through the run queue.
+	// pagesPerRound is how many paced pumps start for each core and each pass through the run queue.
 	pagesPerRound = 4
 )
 

@@ -9,8 +9,8 @@ import (
 // buffer that much, so small input never waits for large input.
 const SmallInput = 16 * kib
 
-// Input is the account of the packets and requests in progress. They reserve their memory before they are read. Whoever
-// holds a reservation must not wait for another one, and must give way if its sender is slow while others wait.
+// Input is the account of the packets and requests in progress. They reserve their memory before they are read. The
+// holder of a reservation must not wait for another one, and must give way if its sender is slow while others wait.
 //
 // Each of three size classes has an equal share, so that a reading does not wait for a fleet's pictures, nor a picture
 // for a batch.
