@@ -13,8 +13,8 @@ const (
 	// acknowledgements then share a write.
 	turnCost = 16
 	// workPerCost converts the size of a publish to its cost in admission control, and deliveriesPerCost its receivers. At
-	// its floor, the window of a node thus has as many deliveries as the budget of one connection.
-	workPerCost, deliveriesPerCost = 4 << 10, 80
+	// its floor, the window of a node thus has half as many deliveries as the budget of one connection.
+	workPerCost, deliveriesPerCost = 4 << 10, 40
 	// filtersPerCost is how many further filters cost as much as the first one of a SUBSCRIBE.
 	filtersPerCost = 4
 	// QoS 0 publishers take turns on the CPU from pacedBacklog unread publishes on. A large one counts once per pacedBytes.

@@ -68,6 +68,9 @@ func (w publishWork) cost() int { return 1 + int(w.extraCost) }
 // workOf returns the work of a message. It is zero for a QoS 0 message that costs neither a commit nor a queue entry.
 func (in *inbound) workOf(m *command.Message, size int) publishWork {
 	sessions := in.be.Publisher.FanOut(in.params.ident.Tenant, m)
+	if sessions >= 2*deliveriesPerCost {
+		in.cfg.Admission.NoteFanOut()
+	}
 	switch { // a QoS 0 publisher may reconnect without waiting, and a takeover discards unread publishes
 	case m.ViaShard: // it stays in memory until it is routed, so it gets the largest budget
 		size = (size + relayOverhead) / (maxBudget / minBudget)

@@ -365,3 +365,23 @@ func TestBackgroundWorkYieldsOnlyDuringCongestion(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeFanOutShrinksTheWindowAndLetsSmallPublishesPass(t *testing.T) {
+	floor := Publish.policy().floor
+	for fanOut, want := range map[bool][2]int{false: {floor, 0}, true: {floor / floorParts, bypassesPerTick}} {
+		c := New()
+		for range 20 {
+			if fanOut {
+				c.NoteFanOut()
+			}
+			c.Adjust(longDelay + ms)
+		}
+		c.TryAcquire(Publish, floor)
+		if _, ok := c.TryAcquire(Publish, 2); ok {
+			t.Errorf("fan-out %v: a larger publish has passed the full window", fanOut)
+		}
+		if got := [2]int{c.windows[Publish].limit, len(fill(c, Publish))}; got != want {
+			t.Errorf("fan-out %v: the limit and the bypasses are %v, want %v", fanOut, got, want)
+		}
+	}
+}

@@ -53,6 +53,8 @@ type Controller struct {
 	runnable window // of a fixed size; see Pace
 	// impatient and congested count down the ticks since a client gave up, and since the delay exceeded its target.
 	impatient, congested atomic.Int32
+	// fanOut counts down the ticks since NoteFanOut.
+	fanOut atomic.Int32
 }
 
 // New returns a Controller. The caller must call Adjust once per Tick.
@@ -125,10 +127,21 @@ func (c *Controller) Adjust(delay time.Duration) (waiting [Classes]int) {
 	if countDown(&c.congested); delay > TargetDelay {
 		c.congested.Store(congestedTicks)
 	}
+	countDown(&c.fanOut)
 	for class := range Classes {
-		waiting[class] = c.windows[class].advance(delay > TargetDelay, c.Congested())
+		waiting[class] = c.windows[class].advance(delay, c.Congested(), class == Publish && c.fanOut.Load() > 0)
 	}
 	return waiting
+}
+
+// fanOutTicks is how long NoteFanOut has an effect. It spans the life of a ticket.
+const fanOutTicks = ticketTicks * delayedTicks
+
+// NoteFanOut reports a publish with many receivers.
+func (c *Controller) NoteFanOut() {
+	if c != nil {
+		c.fanOut.Store(fanOutTicks)
+	}
 }
 
 func countDown(ticks *atomic.Int32) {

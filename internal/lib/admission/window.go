@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // ticketTicks is the number of ticks for which a ticket counts. Work that takes longer waits for a failed shard, a
@@ -14,6 +15,10 @@ const ticketTicks = 8
 // delayedTicks is how many ticks with a queueing delay count as one for the tickets of publishes. Those are then slow and
 // not stuck. If they expired, the window would become a rate, at which the queues could grow without a bound.
 const delayedTicks = 8
+
+// The cost of a publish with many receivers is only an estimate, which a slow node may exceed by far. While there are
+// such publishes, a long delay shrinks their window down to a part of its floor, and some small publishes bypass it.
+const longDelay, floorParts, bypassesPerTick = 3 * TargetDelay, 4, 32
 
 // Ticket stands for admitted work. The zero value stands for none.
 type Ticket struct {
@@ -40,6 +45,8 @@ type window struct {
 	delayed int // calls of advance since tick changed
 	peak    int // of used during this tick
 	queue   queue
+	// bypasses is how much further work of the cost 1 may pass a full window in this tick.
+	bypasses int
 }
 
 // Waiter is a client in the queue of a class. Its owner must call Wait.
@@ -60,7 +67,10 @@ func (w *window) tryAcquire(cost uint16) (Ticket, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.waiting.Load() > 0 || w.fullLocked() {
-		return Ticket{}, false
+		if cost > 1 || w.bypasses == 0 {
+			return Ticket{}, false
+		}
+		w.bypasses--
 	}
 	return w.chargeLocked(cost), true
 }
@@ -153,13 +163,18 @@ func (w *window) admitLocked() {
 }
 
 // advance ends a tick, and returns the number of clients that still wait.
-func (w *window) advance(shrink, congested bool) (waiting int) {
-	p := w.class.policy()
+func (w *window) advance(delay time.Duration, congested, fanOut bool) (waiting int) {
+	p, shrink := w.class.policy(), delay > TargetDelay
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.bypasses = 0; fanOut {
+		w.bypasses = bypassesPerTick
+	}
 	switch {
+	case fanOut && delay > longDelay:
+		w.limit = max(w.limit*3/4, p.floor/floorParts)
 	case shrink:
-		w.limit = max(w.limit*3/4, p.floor)
+		w.limit = max(w.limit*3/4, min(w.limit*9/8, p.floor))
 	case w.peak >= w.limit && w.class == Publish && !congested && w.queue.busy == 0: // its tickets wait for a shard without a leader
 		w.limit = min(w.limit*2, p.ceiling)
 	case w.peak >= w.limit:
