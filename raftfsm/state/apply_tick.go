@@ -38,6 +38,10 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 	}
 	s.resumeDelayed(&t.release)
 	s.expireLogs()
+	if s.awaitsConfirmations() {
+		s.discountOverdue()
+		s.resumeShares()
+	}
 	s.assignLeft()
 	s.meetDeadlines(limit, t)
 	s.expireOrigins(limit)

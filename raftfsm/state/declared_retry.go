@@ -219,7 +219,7 @@ func (sh *share) startAlone(s *Shard) bool {
 		return false
 	}
 	most := max(1, len(sh.online)/2)
-	if len(sh.ready) == 0 {
+	if len(sh.ready) == 0 || s.awaitsConfirmations() {
 		if most = 1; s.clock < q.aloneAfter {
 			return false
 		}

@@ -28,7 +28,7 @@ func (sh *share) assignExplicit(s *Shard, most *int) {
 	q := sh.declared
 	for sh.shelveDelayed(s); s.fatal == nil; {
 		sh.wakeShelved(s)
-		if sh.lineUp(s); len(sh.ready) == 0 {
+		if sh.lineUp(s); len(sh.ready) == 0 || s.awaitsConfirmations() {
 			return
 		}
 		num, ok := sh.nextJob(s)

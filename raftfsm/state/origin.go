@@ -18,7 +18,7 @@ type originated struct {
 	msg      *message           // nil for a command without one
 	cmd      []byte             // encoded, without message and origin key; nil for a message
 	source   *command.OriginKey // of a relayed message that a shard has handed over
-	at       int64              // see Originated.At
+	at       int64              // see Originated.At and unconfirmedBytes
 	hashed   uint64             // the hash that the digest contains
 	flags    command.PublishFlags
 	will     bool
@@ -34,6 +34,8 @@ type originList struct {
 	live int
 	// bytes is about the memory of the messages among them. Commands do not count.
 	bytes int64
+	// unconfirmed is the size of the messages in commands; see share_pace.go.
+	unconfirmed int64
 	// partBytes is the size of their payloads in parts, which are only on disk.
 	partBytes uint64
 	// largeDelayed counts the delayed messages among them that have a payload in parts. For transferCosts, see
@@ -75,7 +77,7 @@ func (s *Shard) originate(ss *session, m *message, isWill bool) {
 }
 
 func (s *Shard) addOrigin(o *originated) {
-	if !o.inStore && o.cmd == nil {
+	if !o.inStore && (o.cmd == nil || o.msg != nil && s.settings.FeatureLevel >= levelPacedShares) {
 		o.at = s.messageTime
 	}
 	if o.msg != nil {
@@ -90,8 +92,13 @@ func (s *Shard) addOrigin(o *originated) {
 
 // flagOrigin adds a flag to a pending message.
 func (s *Shard) flagOrigin(o *originated, flag command.PublishFlags) {
-	s.sum.sub(o.hashed)
 	o.flags |= flag
+	s.rewriteOrigin(o)
+}
+
+// rewriteOrigin updates the digest and the record of an entry that has changed.
+func (s *Shard) rewriteOrigin(o *originated) {
+	s.sum.sub(o.hashed)
 	o.hashed = o.hash()
 	s.sum.add(o.hashed)
 	if o.inStore {
@@ -113,9 +120,11 @@ func (s *Shard) fireWill(ss *session) {
 		body = s.appendWillStamp(slices.Clip(body), &m, ss.epoch)
 	}
 	if s.settings.WillIDs { // only the shard knows a time on which all leaders that route the will agree
-		body = m.DeriveID(s.clock+w.lag, uint64(s.actingID()), s.lastOrigin+1).Append(slices.Clip(body))
+		id := m.DeriveID(s.clock+w.lag, uint64(s.actingID()), s.lastOrigin+1).Append(nil)
+		body = slices.Concat(body, id)
 	}
 	msg := s.msgs.create(body, s.expiryOf(&m), nil)
+	msg.settled = s.settings.WillIDs // a write-back would otherwise copy all wills of an outage at once
 	msg.refs++
 	s.originate(ss, msg, true)
 	if planted("will-twice") {
@@ -130,6 +139,7 @@ func (l *originList) add(o *originated) {
 	l.handOvers.add(o)
 	l.countRelay(o, 1)
 	l.bytes += o.backlogCost()
+	l.unconfirmed += o.unconfirmedBytes()
 	l.partBytes += o.partBytes()
 	l.countDelayed(o, 1)
 	if o.will {
@@ -173,12 +183,15 @@ func (l *originList) find(seq uint64) int {
 
 // applyOriginDone forgets messages that all targets have confirmed.
 func (s *Shard) applyOriginDone(c *command.OriginDone) command.ResultCode {
+	waited := s.awaitsConfirmations()
 	for _, r := range c.Seqs {
 		for i := s.origins.find(r.From); i < len(s.origins.list) && s.origins.list[i].seq <= r.To; i++ {
 			s.dropOrigin(s.origins.list[i])
 		}
 	}
-	s.origins.compact()
+	if s.origins.compact(); waited {
+		s.resumeShares()
+	}
 	return command.OK
 }
 
@@ -191,6 +204,7 @@ func (s *Shard) dropOrigin(o *originated) {
 	s.origins.handOvers.remove(o)
 	s.origins.countRelay(o, -1)
 	s.origins.bytes -= o.backlogCost()
+	s.origins.unconfirmed -= o.unconfirmedBytes()
 	s.origins.partBytes -= o.partBytes()
 	s.origins.countDelayed(o, -1)
 	if o.inStore {
@@ -286,6 +300,9 @@ func (o *originated) hash() uint64 {
 	}
 	if o.cmd != nil {
 		h = fold(h, recordHash(keyOrigin, o.cmd))
+	}
+	if o.unconfirmedBytes() > 0 {
+		h = fold(h, uint64(o.at))
 	}
 	if o.source != nil {
 		h = fold(fold(h, uint64(o.source.Shard)), o.source.Seq)

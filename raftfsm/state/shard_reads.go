@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 
@@ -20,6 +21,8 @@ func (s *Shard) NextDue() int64 {
 	}
 	if s.skipWork.unfinished {
 		due = s.clock
+	} else if s.awaitsConfirmations() {
+		due = s.expiredAt + unconfirmedMS/4
 	}
 	entries := s.onClock(s.queues.nextExpiry())
 	if s.streams.n > 0 && s.pacesDelayed() {
@@ -166,15 +169,23 @@ func (s *Shard) UnsortedRoutes() (index uint64, routes []router.RouteChange) {
 
 // Origins lists originated messages with a sequence above after, in order.
 func (s *Shard) Origins(after uint64, limit int) []Originated {
+	return s.OriginPage(after, limit, math.MaxInt)
+}
+
+// OriginPage is Origins, but ends with the message that reaches a size in bytes.
+func (s *Shard) OriginPage(after uint64, limit, bytes int) []Originated {
 	s.mu.RLock()
 	if s.restore != nil || s.split.Phase != Serving { // after a restore, its targets may not be whole yet
 		limit = 0
 	}
 	list := s.origins.list[s.origins.find(after+1):]
-	out := make([]Originated, 0, min(limit, len(list)))
+	out, size := make([]Originated, 0, min(limit, len(list), 64)), 0
 	for _, o := range list {
-		if len(out) >= limit {
+		if len(out) >= limit || size >= bytes {
 			break
+		}
+		if o.msg != nil {
+			size += len(o.msg.body)
 		}
 		if !o.done {
 			out = append(out, o.view(s.messageNow()))
@@ -186,7 +197,7 @@ func (s *Shard) Origins(after uint64, limit int) []Originated {
 	for i := range out {
 		o := &out[i]
 		o.finish(clock)
-		o.AtMostOnce = o.At != 0 && o.Message.QoS == 0 && o.Flags&(command.HandOver|command.ToRetained) == 0
+		o.AtMostOnce = o.Command == nil && o.At != 0 && o.Message.QoS == 0 && o.Flags&(command.HandOver|command.ToRetained) == 0
 	}
 	return out
 }

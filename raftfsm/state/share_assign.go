@@ -85,10 +85,14 @@ func (s *Shard) assignLeft() {
 	}
 	most := s.tickItems
 	for sh := range s.shares.all {
-		if len(sh.ready) > 0 && sh.box.count > sh.assigned+sh.parked || sh.hasJobsToLineUp() {
+		if sh.mayAssignMore() {
 			sh.assignBehind(s, &most)
 		}
 	}
+}
+
+func (sh *share) mayAssignMore() bool {
+	return len(sh.ready) > 0 && sh.box.count > sh.assigned+sh.parked || sh.hasJobsToLineUp()
 }
 
 // assignBehind is assign, and drops at most that many expired messages for it, if the settings say so: a
@@ -120,7 +124,7 @@ func (sh *share) assignWaiting(s *Shard, most *int) {
 		sh.wakeShelved(s)
 		sh.offerSkipped(s)
 		num, ok := sh.nextAssignable(s)
-		if !ok {
+		if !ok || s.awaitsConfirmations() {
 			return
 		}
 		msg := s.queues.message(&sh.queue, num)
