@@ -142,7 +142,7 @@ func (gs *Set) startLead(r *Replica, term uint64) *Lead {
 	l.merge.Congested = gs.Admission.Congested
 	l.merge.Capacity, l.merge.Distance = gs.Memory.Merger, gs.distance
 	l.Origins = origin.NewPump(r.ID, unexpiredOrigins{r.State, l}, gs.gateway, l.reportOrigins(0))
-	l.Origins.TellLater = l.reportOrigins(lane.AckDelay)
+	l.Origins.TellLater, l.Origins.Memory = l.reportOrigins(lane.AckDelay), gs.Memory
 	l.feed = route.NewFeed(r.ID, term, r.State.Applied(), gs.gateway, r.State.UnsortedRoutes, gs.Log)
 	l.feed.Current, l.feed.Local = l.feedGeneration, gs.NodeID
 	l.feed.Follow(0)

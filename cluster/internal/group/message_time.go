@@ -244,3 +244,11 @@ func (o unexpiredOrigins) Read(generation uint32, read func()) error {
 	}
 	return o.Shard.Read(generation, read)
 }
+
+// originPageBytes bounds by how much a pump exceeds its window.
+const originPageBytes = 256 << 10
+
+// Origins implements origin.Source.
+func (o unexpiredOrigins) Origins(after uint64, limit int) []state.Originated {
+	return o.OriginPage(after, limit, originPageBytes)
+}

@@ -17,6 +17,7 @@ const leastCaches = 48 * mib
 type Budget struct {
 	total    int64
 	replicas atomic.Int64
+	overdue  atomic.Int64
 	pressure atomic.Bool
 	reads    chan struct{} // a semaphore
 }
@@ -72,6 +73,19 @@ func (b *Budget) Lane(shards int) int { return b.part(16*int64(max(shards, 1)), 
 
 // Merger returns the bytes of batches that may wait on the leader of one shard.
 func (b *Budget) Merger() int { return b.perReplica(16, 2*mib, 64*mib) }
+
+// OriginWindow returns the bytes of originated entries that the leader of one shard may have in flight.
+func (b *Budget) OriginWindow() int { return b.perReplica(32, mib, 8*mib) }
+
+// AddOverdue counts n bytes of originated entries whose target does not answer. A negative n releases bytes.
+func (b *Budget) AddOverdue(n int) {
+	if b != nil {
+		b.overdue.Add(int64(n))
+	}
+}
+
+// OverdueFull reports whether the overdue entries of all shards have used up their share.
+func (b *Budget) OverdueFull() bool { return b != nil && b.overdue.Load() >= b.total/16 }
 
 // NewLedger returns an empty Ledger with the limits of this budget. Input gets an eighth and deliveries a third. Stored
 // state gets half of the first GiB and three quarters of the rest, because the caches stop growing. In a very small

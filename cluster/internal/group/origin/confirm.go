@@ -27,7 +27,7 @@ func (p *Pump) answered(seq uint64, err error) {
 }
 
 func (p *Pump) fullLocked() bool {
-	return p.underWay >= window || p.bytes >= windowBytes || len(p.items)-p.open >= maxSpan
+	return p.underWay >= window || p.bytes >= min(windowBytes, p.Memory.OriginWindow()) || len(p.items)-p.open >= maxSpan
 }
 
 func (p *Pump) answeredLocked(seq uint64, err error) {

@@ -8,7 +8,7 @@ const (
 	overdueAfter = 250 * time.Millisecond
 	// overdueScan is the shortest interval between two searches for such entries.
 	overdueScan = 50 * time.Millisecond
-	// maxOverdueBytes limits their size, and maxSpan their number. Further entries stay in the window.
+	// maxOverdueBytes and the memory budget limit their size, and maxSpan their number. Further entries stay in the window.
 	maxOverdueBytes = 256 << 20
 )
 
@@ -25,12 +25,13 @@ func (p *Pump) markOverdueLocked() {
 		return
 	}
 	p.overdue.scanned = now
-	for i := p.open; i < len(p.items) && p.overdue.bytes < maxOverdueBytes; i++ {
+	for i := p.open; i < len(p.items) && p.overdue.bytes < maxOverdueBytes && !p.Memory.OverdueFull(); i++ {
 		if it := &p.items[i]; it.state == stateSent && !it.overdue && now.Sub(it.sentAt) >= overdueAfter {
 			p.uncountLocked(it)
 			it.overdue = true
 			p.overdue.entries++
 			p.overdue.bytes += it.bytes
+			p.Memory.AddOverdue(it.bytes)
 		}
 	}
 }
@@ -41,8 +42,17 @@ func (p *Pump) uncountLocked(it *item) {
 		it.overdue = false
 		p.overdue.entries--
 		p.overdue.bytes -= it.bytes
+		p.Memory.AddOverdue(-it.bytes)
 		return
 	}
 	p.underWay--
 	p.bytes -= it.bytes
+}
+
+// leaveBudget returns the overdue entries to the budget when the pump ends, because some may never be answered.
+func (p *Pump) leaveBudget() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.Memory.AddOverdue(-p.overdue.bytes)
+	p.Memory = nil
 }

@@ -1,9 +1,13 @@
 package origin
 
 import (
+	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
@@ -29,4 +33,32 @@ func TestUnavailableTargetStallsNoOtherMessage(t *testing.T) {
 			t.Errorf("%d stalled messages and %d attempts of the last one, want %d and 2", stalled, attempts, pageSize)
 		}
 	})
+}
+
+func TestUnansweredMessagesStayWithinTheBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size, budget = 1 << 20, 64 << 20
+		items := make([]state.Originated, 32)
+		for i := range items {
+			items[i] = state.Originated{Seq: uint64(i + 1), Encoded: make([]byte, size)}
+		}
+		sent := 0
+		src := &originList{items: items, last: uint64(len(items))}
+		node := &routingNode{originNode: originNode{inc: 1, wg: new(sync.WaitGroup)}}
+		node.route = func(*state.Originated, func(session.Outcome)) { sent += size }
+		p, memory := NewPump(1, singlePages{src}, node, nil), resource.NewBudget(budget)
+		p.Memory = memory
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		p.Run(ctx)
+		if want := budget/16 + memory.OriginWindow(); sent != want || memory.OverdueFull() {
+			t.Errorf("%d bytes were sent, want %d; the ended pump still fills the budget: %v", sent, want, memory.OverdueFull())
+		}
+	})
+}
+
+type singlePages struct{ Source }
+
+func (s singlePages) Origins(after uint64, _ int) []state.Originated {
+	return s.Source.Origins(after, 1)
 }

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group/lane"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/session"
 )
 
 const (
-	// window and windowBytes bound what a pump has sent and has no answer for.
+	// window and windowBytes bound what a pump has sent and has no answer for. A small memory budget lowers the bytes.
 	window      = 16 << 10
 	windowBytes = 8 << 20
 	// maxSpan bounds how many entries there are from the lowest that is not confirmed
@@ -26,6 +27,8 @@ const (
 	// Only a retained publish may wait for a report, and is reported at once.
 	reportEvery = 50 * time.Millisecond
 	reportMax   = 4096
+	// reportBytes makes a report urgent, because the shares of a shard wait while too many bytes are unconfirmed.
+	reportBytes = 2 << 20
 	// maxReports is how many reports may be in flight while retained publishes are confirmed.
 	maxReports = 8
 )
@@ -41,6 +44,8 @@ type Pump struct {
 	// TellLater proposes a report that nobody waits for, and may delay it until the shard's next entry. It is set
 	// before Run. The default is the tell of NewPump.
 	TellLater func(cmds []byte, done func(error))
+	// Memory is the budget of the node, or nil. It is set before Run, and mu guards it from then on.
+	Memory *resource.Budget
 
 	shard   uint32
 	machine Source
@@ -80,12 +85,14 @@ type Pump struct {
 
 	confirmed      []uint64 // the entries that are confirmed and not reported to the machine
 	confirmedSince time.Time
-	urgent         bool // one of them is a retained publish
+	confirmedBytes int
+	urgent         bool // one of them is a retained publish, or they have reportBytes
 	reports        int  // how many OriginDone commands are in flight
 }
 
 // Source is the shard's machine, as far as a pump needs it.
 type Source interface {
+	// Origins may return fewer entries than limit although there are more.
 	Origins(after uint64, limit int) []state.Originated
 	OriginLow() uint64
 }
@@ -174,6 +181,7 @@ func (p *Pump) Wake() {
 // Run sends and reports until ctx ends, which it does with the leadership.
 func (p *Pump) Run(ctx context.Context) {
 	defer close(p.ended)
+	defer p.leaveBudget()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -204,8 +212,7 @@ func (p *Pump) pump(ctx context.Context) time.Duration {
 		if room <= 0 {
 			return overdueScan
 		}
-		page := min(room, pageSize)
-		items, ok := p.page(page)
+		items, ok := p.page(min(room, pageSize))
 		if !ok {
 			return 0 // a Cut or a Thaw wakes the pump
 		}
@@ -215,7 +222,7 @@ func (p *Pump) pump(ctx context.Context) time.Duration {
 			}
 			p.cursor = items[i].Seq
 		}
-		if len(items) == page {
+		if len(items) > 0 {
 			asked = 0 // there may be more up to there
 		}
 		p.noteRead(max(p.cursor, asked))
@@ -240,6 +247,7 @@ func (p *Pump) begin() bool {
 		for i := range p.items {
 			p.items[i].release() // the restore has dropped the entry
 		}
+		p.Memory.AddOverdue(-p.overdue.bytes)
 		p.items, p.open, p.forgotten, p.failures, p.gated = nil, 0, 0, 0, nil
 		p.underWay, p.bytes, p.confirmed, p.lastRelay, p.overdue = 0, 0, nil, nil, overdue{}
 		p.cursor, p.high, p.read, p.heldUpTo = low-1, low-1, low-1, 0
@@ -271,7 +279,7 @@ func (p *Pump) begin() bool {
 func (p *Pump) room() (room int, asked uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.failed || p.pause.active() || p.bytes >= windowBytes || len(p.items)-p.open >= maxSpan {
+	if p.failed || p.pause.active() || p.fullLocked() {
 		return 0, 0
 	}
 	if n := len(p.waiters); n > 0 {

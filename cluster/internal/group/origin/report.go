@@ -12,6 +12,8 @@ import (
 // queueReportLocked marks an entry as confirmed, and adds it to the next report.
 func (p *Pump) queueReportLocked(it *item) {
 	it.state = stateConfirmed
+	p.confirmedBytes += it.bytes
+	p.urgent = p.urgent || p.confirmedBytes >= reportBytes
 	if p.confirmed = append(p.confirmed, it.seq); len(p.confirmed) == 1 {
 		p.confirmedSince = time.Now()
 	}
@@ -41,7 +43,7 @@ func (p *Pump) report() time.Duration {
 		tell = p.tell
 	}
 	p.reports++
-	p.confirmed, p.urgent = p.confirmed[:0], false
+	p.confirmed, p.confirmedBytes, p.urgent = p.confirmed[:0], 0, false
 	p.mu.Unlock()
 	tell(command.AppendOriginDone(nil, &command.OriginDone{Seqs: done}), func(err error) { p.reported(done, err) })
 	return 0
