@@ -99,10 +99,16 @@ func (f *fsm) boundReplay() {
 // runs after each entry, because a batch of entries can hold many times WriteBackBytes.
 func (f *fsm) writeBack() time.Duration {
 	g := f.g
-	if g.cfg.Machine.DirtyBytes() < g.writeBackBytes() {
+	dirty := g.cfg.Machine.DirtyBytes()
+	if dirty < g.writeBackBytes() {
 		return 0
 	}
 	start := time.Now()
+	// A batch is a copy of the dirty state, and an outage fires the wills of all shards at once.
+	if dirty >= max(2*g.writeBackBytes(), defaultWriteBack/2) && !g.cfg.Control {
+		g.h.writingMuch <- struct{}{}
+		defer func() { <-g.h.writingMuch }()
+	}
 	if err := g.cfg.Machine.WriteBack(); err != nil {
 		g.h.fst.Fail(fmt.Errorf("write back group %d: %w", g.cfg.ID, err))
 	}

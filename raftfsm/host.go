@@ -60,8 +60,9 @@ type Host struct {
 	trunk     atomic.Pointer[trunk]
 	recall    recall // what is known of other nodes
 
-	replayCost atomic.Int64  // the sum of the groups' replayDebt.cost
-	verifying  chan struct{} // capacity 1: held by the group that verifies its older entries
+	replayCost  atomic.Int64  // the sum of the groups' replayDebt.cost
+	verifying   chan struct{} // capacity 1: held by the group that verifies its older entries
+	writingMuch chan struct{} // capacity 1: held by the group that makes an oversized write-back
 
 	mu     sync.Mutex
 	groups map[uint32]*Group // nil value: being opened
@@ -79,7 +80,7 @@ func OpenHost(cfg HostConfig) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{cfg: cfg, born: time.Now(), lg: cfg.Logger.Named("raftfsm"), groups: map[uint32]*Group{}}
-	h.verifying = make(chan struct{}, 1)
+	h.verifying, h.writingMuch = make(chan struct{}, 1), make(chan struct{}, 1)
 	h.raftLg = newHCLogger(h.lg)
 	h.fst = store.NewFailStop(h.lg, cfg.Fatal)
 	h.metrics = newHostMetrics(h)
