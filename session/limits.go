@@ -127,3 +127,17 @@ func (c *Conn) lacksMemoryFor(filters int) bool {
 	overfull := c.srv.cfg.StateOverfull
 	return filters > fewFilters && !c.params.durable && overfull != nil && overfull()
 }
+
+// filterBytes is about what a subscription takes in its connection.
+const filterBytes = 250
+
+// countLocalFilters needs tenantTrie.mu. The subscriptions of a persistent session beyond fewFilters count as stored state
+// while it is connected. A shard's estimate includes that for a clean session.
+func (c *Conn) countLocalFilters(n int32) {
+	before := max(c.localFilters, fewFilters)
+	if c.localFilters += n; c.params.durable {
+		if change := max(c.localFilters, fewFilters) - before; change != 0 {
+			c.srv.cfg.Ledger.Filters.Add(int64(change) * filterBytes)
+		}
+	}
+}

@@ -67,7 +67,7 @@ func (c *Conn) addLocal(s *command.Subscription, open bool) {
 	defer t.mu.Unlock()
 	_, existed := t.trie.Set(s.Filter, c.params.id, localSub{c: c, id: s.ID, qos: s.QoS, noLocal: s.NoLocal, rap: s.RetainAsPublished, inbox: s.QoS > 0 || s.Inbox, open: open})
 	if !existed {
-		c.localFilters++
+		c.countLocalFilters(1)
 	}
 }
 
@@ -116,7 +116,7 @@ func (c *Conn) removeLocal(filter string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, ok := t.trie.Delete(filter, c.params.id); ok {
-		c.localFilters--
+		c.countLocalFilters(-1)
 	}
 }
 

@@ -24,6 +24,7 @@ const footprintPage = 4096
 // footprint sums up persistent sessions. It follows from the state, and is no part of it.
 type footprint struct {
 	sessionBytes, subscriptions, filterBytes int64
+	cleanFilterBytes                         int64 // see OtherFootprint
 }
 
 // countSession adds (n = 1) or subtracts (n = -1) a session without its subscriptions.
@@ -37,6 +38,8 @@ func (f *footprint) countSub(u *sub, n int64) {
 	if u.sess.durable {
 		f.subscriptions += n
 		f.filterBytes += n * int64(len(u.filter))
+	} else {
+		f.cleanFilterBytes += n * int64(len(u.filter))
 	}
 }
 

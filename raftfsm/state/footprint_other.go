@@ -13,9 +13,14 @@ const (
 	authorFootprint    = 230
 	payloadFootprint   = 180
 	receiptFootprint   = 45
+	cleanFilterCopies  = 3 // of the text of such a subscription
 	logFootprint       = 500
 	segmentFootprint   = 90
 )
+
+// smallWill is the size beyond which the bytes of a will count twice. An outage publishes all wills at once, and the
+// node then needs memory for their copies.
+const smallWill = 4 << 10
 
 // OtherFootprint estimates the bytes of heap that this replica's state takes besides that in Footprint. A
 // change of a session or a partition counts from the next write-back.
@@ -28,7 +33,7 @@ func (s *Shard) OtherFootprint() int64 {
 	// No operator can remove an author, so authors count only as long as there are as many retained topics.
 	authors := min(len(s.retained.authors.byKey), int(s.retained.count))
 	n := authors*authorFootprint + len(s.msgs.bodies.byID)*payloadFootprint + s.dedupIDs*dedupIDBytes
-	n += (s.subscriptions - int(s.footprint.subscriptions)) * cleanSubFootprint
+	n += (s.subscriptions-int(s.footprint.subscriptions))*cleanSubFootprint + int(s.footprint.cleanFilterBytes)*cleanFilterCopies
 	for _, words := range s.receipts {
 		n += len(words) * receiptFootprint
 	}
@@ -47,7 +52,7 @@ func (qs *queueStore) countFootprint(q *queue, bytes int) {
 
 func (ss *session) otherFootprint() (n int) {
 	if ss.will != nil {
-		n += willFootprint + len(ss.will.body)
+		n += willFootprint + len(ss.will.body) + max(0, len(ss.will.body)-smallWill)
 	}
 	if ss.cancelled != nil {
 		n += willFootprint + len(ss.cancelled.body)

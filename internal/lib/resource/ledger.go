@@ -1,5 +1,7 @@
 package resource
 
+import "sync/atomic"
+
 // Ledger counts the memory that clients cause, in three accounts. At the limit of an account, only the work that
 // adds to that account waits or is refused. The zero Ledger has no limits.
 type Ledger struct {
@@ -9,6 +11,8 @@ type Ledger struct {
 	Deliveries Deliveries
 	// Stored has the stored state. It is measured periodically, because replicas cannot refuse a committed command.
 	Stored Pool
+	// Filters is the part of Stored that connections report: their copies of subscriptions.
+	Filters atomic.Int64
 }
 
 // Deliveries is the account of the messages on their way to connected clients.

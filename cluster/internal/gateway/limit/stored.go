@@ -97,7 +97,7 @@ func (l *Guard) watchStored() {
 
 // estimateStored returns the bytes of this node's stored state, and the part of them by which clients are refused.
 func (l *Guard) estimateStored() (used, graded int64) {
-	v, base, other := l.groups.View(), l.routes.Table.Footprint(), int64(0)
+	v, base, other := l.groups.View(), l.routes.Table.Footprint(), l.Ledger.Filters.Load()
 	for _, r := range l.groups.Replicas() {
 		base += r.State.Footprint() + int64(r.State.Stats().Routes)*dumpedRouteBytes
 		other += r.State.OtherFootprint()

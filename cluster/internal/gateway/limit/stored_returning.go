@@ -22,10 +22,10 @@ func (l *Guard) refusesNew(returning bool) bool {
 // smallWill is the size in bytes up to which a will is admitted however full the stored state is.
 const smallWill = 4 << 10
 
-// JudgeConnect sets RefuseNew in the command of a CONNECT, and notes what its client may restore. It refuses a clean
+// JudgeConnect sets RefuseNew in the command of a CONNECT, and notes what its client may restore. It refuses a
 // session with a large will while the stored state is overfull.
 func (l *Guard) JudgeConnect(ctx context.Context, c *command.Connect) error {
-	if len(c.Will.Message) > smallWill && c.ExpiryS <= 1 && l.Overfull() {
+	if len(c.Will.Message) > smallWill && l.Overfull() {
 		return session.ErrStateFull
 	}
 	if c.CleanStart && c.ExpiryS == 0 {

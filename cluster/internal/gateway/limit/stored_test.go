@@ -240,6 +240,31 @@ func TestStateCanBeDeletedWhilePublishersArePaused(t *testing.T) {
 	})
 }
 
+func TestExistingSessionsCannotFillTheMemoryWithWills(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSmallStore(t)
+		dial := func(i, will int) error {
+			_, err := s.connect(mqttc.Options{ClientID: fmt.Sprint(i), Version: mqtt.V311, Will: &mqtt.Will{Topic: "w", Payload: make([]byte, will)}})
+			return err
+		}
+		const sessions = 40
+		for i := range sessions {
+			if err := dial(i, 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for i := 0; dial(i, 60_000) == nil; i++ {
+			if i == sessions-1 {
+				t.Fatal("large wills are not refused")
+			}
+			time.Sleep(5 * time.Second)
+		}
+		if err := dial(sessions-1, 1000); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestCleanSessionsCountAndKeepAnAllowance(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		s := newSmallStore(t)
