@@ -114,9 +114,7 @@ func (l *largePacket) await(wait func(context.Context) error) error {
 	pingEvery := l.conn.params.hiddenPingInterval()
 	if l.Type == mqtt.TypePublish && l.QoS == 0 {
 		l.conn.inbound.beginQoS0Burst()
-		if pingEvery != 0 { // the client may have closed its socket, which a write would reset, with the rest of the packet
-			pingEvery = time.Duration(l.conn.params.keepAliveS) * time.Second * 2 / 3
-		}
+		pingEvery = 0 // the client may have closed its socket, which a write would reset, with the rest of the packet
 	}
 	return l.conn.awaitUnread(wait, pingEvery)
 }

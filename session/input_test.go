@@ -260,7 +260,7 @@ func TestIdleConnectionKeepsNoPacket(t *testing.T) {
 	}
 }
 
-func TestShortWaitsForMemoryAddUpToAPingresp(t *testing.T) {
+func TestWaitingQoS0PacketsGetNoUnaskedPingresp(t *testing.T) {
 	runInput(t, func(cfg *session.Config) {
 		cfg.MemoryWait = func() func(context.Context) error {
 			return func(context.Context) error { time.Sleep(time.Second); return nil }
@@ -270,11 +270,8 @@ func TestShortWaitsForMemoryAddUpToAPingresp(t *testing.T) {
 		for range 8 {
 			c.MustSend(r.T, pub("cam", picture, 0, 0))
 		}
-		began := time.Now()
-		if expect[*mqtt.Pingresp](r, c); time.Since(began) != 4*time.Second {
-			r.Errorf("the PINGRESP came after %v, want two thirds of the keep-alive", time.Since(began))
-		}
-		time.Sleep(5 * time.Second)
+		c.MustSend(r.T, pub("cam", "last", 1, 1))
+		r.expectPubacks(c, 1, 1) // and no PINGRESP before it
 	})
 }
 
