@@ -5,7 +5,8 @@ import "sync"
 // Sizes of read buffers in bytes.
 const (
 	// smallBuffer lies within the Reader: all that an idle connection holds.
-	smallBuffer = 512
+	// With it, a Reader just fits into an allocation of 896 bytes.
+	smallBuffer = 488
 	// firstBuffer is the smallest lent buffer, a power of two.
 	firstBuffer = 4 << 10
 	// busyBuffer is the largest buffer that is used without a packet that

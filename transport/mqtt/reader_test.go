@@ -346,8 +346,8 @@ func TestBufferFollowsTheData(t *testing.T) {
 	if _, err := r.Next(); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal(err)
 	}
-	if n := src.sizes[len(src.sizes)-1]; n != 512 {
-		t.Errorf("waits with a buffer of %d bytes, want 512", n)
+	if n := src.sizes[len(src.sizes)-1]; n != 488 {
+		t.Errorf("waits with a buffer of %d bytes, want 488", n)
 	}
 }
 
