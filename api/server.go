@@ -38,6 +38,10 @@ type Options struct {
 	// MemoryWait returns what a large publish must wait for before it is read, or nil. It may be nil itself.
 	MemoryWait func() func(context.Context) error
 
+	// MaxConnections is the limit of the listener, or 0. Beyond half of it, a response ends its connection, so that idle
+	// callers cannot keep out others and the health probes.
+	MaxConnections int
+
 	// Version stands in the OpenAPI document.
 	Version string
 	// Access says who may use the API.
@@ -63,12 +67,13 @@ const (
 
 // Server answers the admin API of one node.
 type Server struct {
-	opt  Options
-	lg   *zap.Logger
-	mux  *routeMux
-	http http.Server
-	spec []byte // the OpenAPI document
-	gate *gate
+	opt         Options
+	lg          *zap.Logger
+	mux         *routeMux
+	http        http.Server
+	connections atomic.Int64 // open ones
+	spec        []byte       // the OpenAPI document
+	gate        *gate
 	// rows and actions by the pattern of a route: who may call it, and its operation id.
 	rows    map[string]accessRow
 	actions map[string]string
@@ -113,11 +118,30 @@ func NewServer(opt Options) (*Server, error) {
 		return nil, err
 	}
 	s.http = http.Server{
-		Handler: s.Handler(), ReadHeaderTimeout: readHeaderTimeout,
+		Handler: s.limitKeepAlives(s.Handler()), ConnState: s.countConnection, ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes, ConnContext: withLocalUser,
 		ErrorLog: log.New(serverErrors{s.lg}, "", 0),
 	}
 	return s, nil
+}
+
+func (s *Server) countConnection(_ net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateNew:
+		s.connections.Add(1)
+	case http.StateClosed, http.StateHijacked:
+		s.connections.Add(-1)
+	default: // it stays open
+	}
+}
+
+func (s *Server) limitKeepAlives(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if limit := int64(s.opt.MaxConnections); limit > 0 && s.connections.Load() > limit/2 {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // serverErrors logs what net/http reports of connections (failed TLS handshakes, above all) under one

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -437,5 +438,25 @@ func TestPanicIsAProblem(t *testing.T) {
 	checkProblem(t, resp, raw)
 	if resp.StatusCode != 500 || bytes.Contains(raw, []byte("mistake")) {
 		t.Errorf("got %d %s", resp.StatusCode, raw)
+	}
+}
+
+func TestIdleCallersKeepAtMostHalfOfTheConnections(t *testing.T) {
+	url := serveWith(t, Options{Node: apitest.New(), MaxConnections: 4})
+	for caller, wantClose := range []bool{false, false, true} {
+		client := &http.Client{Transport: new(http.Transport)}
+		t.Cleanup(client.CloseIdleConnections)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"/livez", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp, err := client.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = io.Copy(io.Discard, resp.Body)
+		if _ = resp.Body.Close(); resp.Close != wantClose {
+			t.Errorf("caller %d: the response ends the connection: %v, want %v", caller, resp.Close, wantClose)
+		}
 	}
 }

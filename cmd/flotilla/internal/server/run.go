@@ -118,7 +118,7 @@ func Run(ctx context.Context, o Options) error {
 	defer authority.start(ctx, node, port)()
 	p := &process{version: o.Version, lg: lg.With(zap.String("node", node.ID())), sup: sup, node: node, port: port, users: known,
 		sources: loaded.Sources, drain: nodeConfig.Drain.Timeout, hangUps: signals, reloaded: newReloadMetric(reg)}
-	if err := p.serveAPI(admin, cfg, reg); err != nil {
+	if err := p.serveAPI(admin, files.admin, cfg, reg); err != nil {
 		node.Kill()
 		return err
 	}
@@ -194,8 +194,8 @@ type process struct {
 	admin    string
 }
 
-// serveAPI serves the admin API on the Unix socket, and on l unless that is nil.
-func (p *process) serveAPI(l net.Listener, cfg *config.Config, reg *prometheus.Registry) error {
+// serveAPI serves the admin API on the Unix socket, and on l unless that is nil. connections is the limit of l.
+func (p *process) serveAPI(l net.Listener, connections int, cfg *config.Config, reg *prometheus.Registry) error {
 	if cfg.AdminClosedByChain() {
 		p.port.access.Closed = func() bool { return !p.node.KeepsOldAccess() }
 	}
@@ -204,6 +204,7 @@ func (p *process) serveAPI(l net.Listener, cfg *config.Config, reg *prometheus.R
 		Node: p.node, Users: p.node.Access, Rules: p.node.Access, Tenants: p.node.Access, History: p.node.History,
 		NodeID: p.node.ID(), Version: p.version, Gatherer: reg, Registerer: reg, Logger: p.lg.Named("api"), Access: p.port.access,
 		AuditLogger: unfiltered(p.lg.Named("api")), InputMemory: &p.node.Ledger.Input, MemoryWait: p.node.MemoryWait,
+		MaxConnections: connections,
 	})
 	if err != nil {
 		return err
