@@ -38,7 +38,7 @@ type Options struct {
 	// MemoryWait returns what a large publish must wait for before it is read, or nil. It may be nil itself.
 	MemoryWait func() func(context.Context) error
 
-	// MaxConnections is the limit of the listener, or 0. Beyond half of it, a response ends its connection, so that idle
+	// MaxConnections is the limit of the listener, or 0. Beyond half of it, a response closes its connection, so that idle
 	// callers cannot keep out others and the health probes.
 	MaxConnections int
 

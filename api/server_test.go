@@ -456,7 +456,7 @@ func TestIdleCallersKeepAtMostHalfOfTheConnections(t *testing.T) {
 		}
 		_, _ = io.Copy(io.Discard, resp.Body)
 		if _ = resp.Body.Close(); resp.Close != wantClose {
-			t.Errorf("caller %d: the response ends the connection: %v, want %v", caller, resp.Close, wantClose)
+			t.Errorf("caller %d: the response closes the connection: %v, want %v", caller, resp.Close, wantClose)
 		}
 	}
 }

@@ -260,7 +260,7 @@ func TestIdleConnectionKeepsNoPacket(t *testing.T) {
 	}
 }
 
-func TestWaitingQoS0PacketsGetNoUnaskedPingresp(t *testing.T) {
+func TestWaitingQoS0PacketsGetNoUnrequestedPingresp(t *testing.T) {
 	runInput(t, func(cfg *session.Config) {
 		cfg.MemoryWait = func() func(context.Context) error {
 			return func(context.Context) error { time.Sleep(time.Second); return nil }

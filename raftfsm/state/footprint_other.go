@@ -13,7 +13,7 @@ const (
 	authorFootprint    = 230
 	payloadFootprint   = 180
 	receiptFootprint   = 45
-	cleanFilterCopies  = 3 // of the text of such a subscription
+	cleanFilterCopies  = 3 // of the text of a clean session's subscription
 	logFootprint       = 500
 	segmentFootprint   = 90
 )

@@ -172,7 +172,7 @@ func (s *Shard) Origins(after uint64, limit int) []Originated {
 	return s.OriginPage(after, limit, math.MaxInt)
 }
 
-// OriginPage is Origins, but ends with the message that reaches a size in bytes.
+// OriginPage is Origins, but stops after the message that reaches a size in bytes.
 func (s *Shard) OriginPage(after uint64, limit, bytes int) []Originated {
 	s.mu.RLock()
 	if s.restore != nil || s.split.Phase != Serving { // after a restore, its targets may not be whole yet

@@ -138,7 +138,7 @@ type Originated struct {
 	// ExpiresAt is a message time in unix ms, 0 for never.
 	ExpiresAt int64
 	Will      bool
-	// At is the message time at which the shard originated the message, or 0 below feature level 25.
+	// At is the message time at which the shard originated the message, or 0 below feature level 25. Ignore it for a command.
 	At int64
 	// AtMostOnce means that every attempt after the first must set Resent.
 	AtMostOnce, Resent bool

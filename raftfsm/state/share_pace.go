@@ -20,7 +20,7 @@ func (o *originated) unconfirmedBytes() int64 {
 	return int64(len(o.msg.body))
 }
 
-// awaitsConfirmations reports whether the shares must not assign messages. Only an OriginDone or a Tick ends that.
+// awaitsConfirmations reports whether the shares must not assign messages. Only an OriginDone or a Tick lifts that.
 func (s *Shard) awaitsConfirmations() bool { return s.origins.unconfirmed >= maxUnconfirmedBytes }
 
 // discountOverdue stops counting the messages that have been unconfirmed for too long.

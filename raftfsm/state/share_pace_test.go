@@ -10,7 +10,7 @@ import (
 
 const pacedMessages, messagesPerPause = 50, 20
 
-// newPacedRig queues large messages for a member with room for all, and confirms no delivery.
+// newPacedRig queues large messages for a member with capacity for all, and confirms no delivery.
 func newPacedRig(t *testing.T, o state.Options) *shareRig {
 	r := newShareRig(t, o)
 	r.outages = 1
@@ -59,7 +59,7 @@ func TestSharesAreNotPacedInMixedVersions(t *testing.T) {
 	r.wantUnconfirmed(pacedMessages)
 }
 
-func TestOriginPageEndsAtItsSize(t *testing.T) {
+func TestOriginPageStopsAtItsSize(t *testing.T) {
 	r := newPacedRig(t, state.Options{})
 	if small, large := len(r.s.OriginPage(0, 100, 1)), len(r.s.OriginPage(0, 100, 1<<20)); small != 1 || large != 3 {
 		t.Errorf("pages of %d and %d entries, want 1 and 3", small, large)

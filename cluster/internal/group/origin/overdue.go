@@ -49,7 +49,7 @@ func (p *Pump) uncountLocked(it *item) {
 	p.bytes -= it.bytes
 }
 
-// leaveBudget returns the overdue entries to the budget when the pump ends, because some may never be answered.
+// leaveBudget returns the overdue entries to the budget when the pump stops, because some may never be answered.
 func (p *Pump) leaveBudget() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

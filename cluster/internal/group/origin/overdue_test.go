@@ -52,7 +52,7 @@ func TestUnansweredMessagesStayWithinTheBudget(t *testing.T) {
 		defer cancel()
 		p.Run(ctx)
 		if want := budget/16 + memory.OriginWindow(); sent != want || memory.OverdueFull() {
-			t.Errorf("%d bytes were sent, want %d; the ended pump still fills the budget: %v", sent, want, memory.OverdueFull())
+			t.Errorf("%d bytes were sent, want %d; the stopped pump still fills the budget: %v", sent, want, memory.OverdueFull())
 		}
 	})
 }
