@@ -39,6 +39,7 @@ type largePacket struct {
 	buf      []byte
 	pooled   *inputBuffer // of buf, or nil
 	file     Spool        // has the bytes while nothing is reserved; nil if there is no room for them
+	rateWait func() bool  // the wait for the rate limits, if that follows the packet's arrival
 }
 
 func newLargePacket(c *Conn, p mqtt.Large) *largePacket {
@@ -58,7 +59,12 @@ func (s *stager) Stage(p mqtt.Large) (mqtt.Stage, error) {
 	c := (*Conn)(s)
 	l := newLargePacket(c, p)
 	if p.Type == mqtt.TypePublish && c.params.ref.Epoch != 0 {
-		if err := l.awaitLimits(); err != nil {
+		rateWait := l.pace()
+		if rateWait != nil && l.receiveFirst() {
+			l.rateWait = rateWait
+			return l, nil
+		}
+		if err := l.awaitLimits(rateWait); err != nil {
 			return nil, err
 		}
 	}
@@ -74,14 +80,43 @@ func (s *stager) Stage(p mqtt.Large) (mqtt.Stage, error) {
 	return l, nil
 }
 
-// awaitLimits waits for the rate limits, and while the node's memory is above its high watermark.
-func (l *largePacket) awaitLimits() error {
+// pace charges the packet to the rate limits, and returns the wait for them, or nil.
+func (l *largePacket) pace() func() bool {
 	in := &l.conn.inbound
-	for _, pace := range []func(int) func() bool{in.paceClient, in.paceTenant} {
-		if wait := pace(l.Size); wait != nil {
-			if err := l.await(func(ctx context.Context) error { wait(); return ctx.Err() }); err != nil {
-				return err
-			}
+	client := in.paceClient(l.Size)
+	if client == nil {
+		return in.paceTenant(l.Size)
+	}
+	return func() bool {
+		if !client() {
+			return false
+		}
+		tenant := in.paceTenant(l.Size)
+		return tenant == nil || tenant()
+	}
+}
+
+// receiveFirst reports whether a publish arrives in a file before it waits for a rate limit, and creates that file. A
+// QoS 0 publisher gets no unrequested PINGRESP, so the reader has to reach its PINGREQ.
+func (l *largePacket) receiveFirst() bool {
+	if l.QoS > 0 || l.conn.params.hiddenPingInterval() == 0 {
+		return false
+	}
+	if l.Kept == 0 {
+		return true
+	}
+	if file := l.conn.srv.cfg.spoolFor(nil, l.Kept); file != nil && !isLost(file) {
+		l.file = file
+	}
+	return l.file != nil
+}
+
+// awaitLimits calls rateWait unless that is nil, and waits while the node's memory is above its high watermark.
+func (l *largePacket) awaitLimits(rateWait func() bool) error {
+	in := &l.conn.inbound
+	if rateWait != nil {
+		if err := l.await(func(ctx context.Context) error { rateWait(); return ctx.Err() }); err != nil {
+			return err
 		}
 	}
 	if in.cfg.MemoryWait != nil {
@@ -191,6 +226,15 @@ func (l *largePacket) End() ([]byte, error) {
 	in := &l.conn.inbound
 	if in.life.isEnding() {
 		return nil, errStopped
+	}
+	if rateWait := l.rateWait; rateWait != nil {
+		l.rateWait = nil
+		if in.beginQoS0Burst(); !l.conn.throttleInPacket(rateWait) {
+			return nil, errStopped
+		}
+		if err := l.awaitLimits(nil); err != nil {
+			return nil, err
+		}
 	}
 	if err := l.reserve(); err != nil {
 		return nil, err

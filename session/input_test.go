@@ -158,6 +158,32 @@ func TestRateLimitedPublisherHoldsNoMemory(t *testing.T) {
 	})
 }
 
+func TestRateLimitedQoS0PublisherGetsItsPingAnswered(t *testing.T) {
+	for name, payload := range map[string]string{"staged": picture, "spooled": strings.Repeat(picture, 6)} {
+		t.Run(name, func(t *testing.T) {
+			runInput(t, func(cfg *session.Config) { cfg.ClientBytes = float64(len(payload)) / 100 }, func(r *rig, input *resource.Input) {
+				sub, c := r.camera("sub", 0), r.camera("c", 5)
+				sub.Subscribe(t, 0, "cam")
+				c.MustSend(t, pub("cam", payload, 0, 0), pub("cam", payload, 0, 0))
+				sub.ExpectPublish(t, "cam", payload)
+				for range 12 {
+					time.Sleep(5 * time.Second)
+					c.MustSend(t, &mqtt.Pingreq{})
+					began := time.Now()
+					if expect[*mqtt.Pingresp](r, c); time.Since(began) > time.Second {
+						t.Fatalf("the PINGRESP came after %v", time.Since(began))
+					}
+				}
+				if n := r.cl.Published(); n != 1 || input.Used() != 0 {
+					t.Errorf("%d messages are published, and %d bytes reserved", n, input.Used())
+				}
+				time.Sleep(40 * time.Second)
+				sub.ExpectPublish(t, "cam", payload)
+			})
+		})
+	}
+}
+
 func TestPublisherWaitsForTheWatermarkBeforeItReserves(t *testing.T) {
 	var short atomic.Bool
 	runInput(t, func(cfg *session.Config) {

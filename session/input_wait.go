@@ -34,6 +34,16 @@ func (c *Conn) awaitUnread(wait func(context.Context) error, pingEvery time.Dura
 	return err
 }
 
+// throttleInPacket is throttle for a packet that has arrived whole, and that the codec has not returned yet.
+func (c *Conn) throttleInPacket(wait func() bool) bool {
+	rd := &c.reader
+	if rd.keepAlive.Waiting() {
+		rd.endWait()
+		defer func() { rd.beginWait(rd.now()) }()
+	}
+	return c.throttle(wait)
+}
+
 // answerUnreadPings sends a PINGRESP at each interval of waiting until stop is called. The client's PINGREQ can only
 // follow the packet that waits.
 func (c *Conn) answerUnreadPings(interval time.Duration) (stop func()) {
@@ -93,7 +103,7 @@ func (c *Conn) continueLarge(w *waitingPublish) (waits, ok bool) {
 	if w.shelved != nil {
 		l.Kept, l.file = p.ContentSize, w.shelved
 	}
-	if l.awaitLimits() != nil || l.reserve() != nil {
+	if l.awaitLimits(l.pace()) != nil || l.reserve() != nil {
 		c.handleBacklog(&p)
 		return false, false
 	}
