@@ -89,13 +89,13 @@ func (b *Budget) OverdueFull() bool { return b != nil && b.overdue.Load() >= b.t
 
 // NewLedger returns an empty Ledger with the limits of this budget. Input gets an eighth and deliveries a third. Stored
 // state gets half of the first GiB and three quarters of the rest, because the caches stop growing. In a very small
-// budget it gets less, because they also stop shrinking.
+// budget it gets less, because they also stop shrinking, and memory_high ends only a tenth below the budget.
 func (b *Budget) NewLedger() *Ledger {
 	if b == nil {
 		return NewLedger(0, 0, 0)
 	}
 	first := min(b.total, 1024*mib)
-	stored := min(first/2+(b.total-first)/4*3, b.total-leastCaches)
+	stored := min(first/2+(b.total-first)/4*3, b.total-b.total/10-leastCaches)
 	return NewLedger(max(b.total/8, 4*mib), max(b.total/3, 16*mib), max(stored, first/4, mib))
 }
 

@@ -60,7 +60,7 @@ func TestPoolServesBothEndsOfItsQueue(t *testing.T) {
 }
 
 func TestStoredStateLimit(t *testing.T) {
-	for total, want := range map[int64]int64{0: 0, 64 * mib: 16 * mib, 400 * mib: 200 * mib, 1024 * mib: 512 * mib, 5120 * mib: 3584 * mib} {
+	for total, want := range map[int64]int64{0: 0, 64 * mib: 16 * mib, 100 * mib: 42 * mib, 400 * mib: 200 * mib, 1024 * mib: 512 * mib, 5120 * mib: 3584 * mib} {
 		if got := NewBudget(total).NewLedger().Stored.Limit; got != want {
 			t.Errorf("a budget of %d gives %d, want %d", total, got, want)
 		}

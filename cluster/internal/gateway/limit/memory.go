@@ -41,6 +41,10 @@ func (l *Guard) lookAtMemory(now time.Time) {
 		p.trimming, l.memory.meter.stale = false, true
 	}
 	used := measure(high)
+	if used > high && !p.trimming && !l.MemoryShort() { // the last collection may have run during a large request
+		l.memory.meter.stale = true
+		used = measure(high)
+	}
 	near := used >= high-high/10
 	l.followPressure(near, now)
 	l.memoryFull.Store(used > high+high/16 && !p.trimming)
