@@ -89,7 +89,7 @@ func (m *Merger) SubmitWithin(batch []byte, wait time.Duration, done func(comman
 		done(command.BatchResult{}, 0, raftfsm.ErrNotLeader)
 		return
 	}
-	count := countCommands(batch)
+	count, onlySessions := countCommands(batch)
 	m.mu.Lock()
 	if m.closed || m.bytes > m.Capacity() {
 		m.mu.Unlock()
@@ -99,6 +99,9 @@ func (m *Merger) SubmitWithin(batch []byte, wait time.Duration, done func(comman
 	m.Queue = append(m.Queue, waitingBatch{Bytes: batch, count: count, done: done})
 	m.commands += count
 	m.bytes += len(batch)
+	if onlySessions {
+		wait = max(wait, m.pace.sessionWait(time.Now()))
+	}
 	var due time.Time
 	if wait > 0 && m.bytes < BatchBytes {
 		due = time.Now().Add(wait)

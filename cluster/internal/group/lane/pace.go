@@ -31,6 +31,7 @@ const (
 type pacer struct {
 	sentAt time.Time     // of the last batch or entry
 	commit time.Duration // moving average of the time until a reply; 0 before the first one
+	floor  time.Duration // the shortest recent time until a reply
 }
 
 // replied records how long one batch or entry was in flight.
@@ -39,6 +40,18 @@ func (p *pacer) replied(after time.Duration) {
 		p.commit = after
 	}
 	p.commit += (after - p.commit) / 4
+	if p.floor += p.floor / 512; p.floor == 0 || after < p.floor {
+		p.floor = after
+	}
+}
+
+// maxSessionGap bounds the result of sessionWait.
+const maxSessionGap = 8 * time.Millisecond
+
+// sessionWait returns how long changes of sessions wait for others. Their entries are spaced by twice the time that
+// commits spend in queues, so a client that waits for each reply is delayed only if that is over half of a commit.
+func (p *pacer) sessionWait(now time.Time) time.Duration {
+	return min(2*(p.commit-p.floor), maxSessionGap) - now.Sub(p.sentAt)
 }
 
 // pauseLeft returns how much longer small batches wait under a load. It returns false if they wait for a reply.
@@ -56,17 +69,19 @@ func (p *pacer) pauseLeft(now time.Time, commands, bytes int) (time.Duration, bo
 }
 
 // countCommands counts the commands of an encoded batch, up to heavyLoad. A malformed batch counts as far as
-// it can be read; the state machine rejects it.
-func countCommands(batch []byte) (n int) {
+// it can be read; the state machine rejects it. onlySessions reports whether all of them change sessions.
+func countCommands(batch []byte) (n int, onlySessions bool) {
 	b, err := command.DecodeBatch(batch)
 	if err != nil {
-		return 0
+		return 0, false
 	}
 	var c command.Command
+	onlySessions = true
 	for it := b.Commands(); n < heavyLoad; n++ {
 		if ok, err := it.Next(&c); !ok || err != nil {
 			break
 		}
+		onlySessions = onlySessions && c.Kind.ChangesSession()
 	}
-	return n
+	return n, onlySessions && n < heavyLoad
 }

@@ -147,3 +147,31 @@ func TestResendGoesToTheNewLeaderAtOnce_I2_I4(t *testing.T) {
 		})
 	}
 }
+
+func TestSessionChangesWaitOnlyWhileCommitsQueue(t *testing.T) {
+	const fast = time.Millisecond
+	disconnect := func(dst []byte) []byte { return command.AppendDisconnect(dst, &command.Disconnect{}) }
+	for name, c := range map[string]struct {
+		commit  time.Duration // after one fast commit
+		command func([]byte) []byte
+		want    time.Duration
+	}{
+		"no queue":     {fast, disconnect, 0},
+		"a long queue": {20 * fast, disconnect, maxSessionGap},
+		"a publish":    {20 * fast, publishOf("a"), 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := NewMerger("n1", instantGroup{}, func() int64 { return 1 }, 1<<20)
+			m.pace.replied(fast)
+			m.pace.replied(c.commit)
+			m.pace.sentAt = time.Now()
+			go m.Run(t.Context())
+			began, waited := time.Now(), make(chan time.Duration, 1)
+			batch := command.AppendBatch(nil, &command.BatchHeader{Node: "n1", Incarnation: 1, Seq: 1}, nil, c.command(nil))
+			m.Submit(batch, func(command.BatchResult, uint64, error) { waited <- time.Since(began) })
+			if got := <-waited; got != c.want {
+				t.Errorf("%s: the batch waited %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}
