@@ -63,21 +63,22 @@ func newAuthors() authors {
 }
 
 func compareAuthors(a, b *author) int {
-	return cmp.Or(cmp.Compare(a.seen, b.seen), compareKeys(a.key, b.key))
+	if a.seen != b.seen { // cmp.Or would compare the keys in any case, which takes several times as long
+		return cmp.Compare(a.seen, b.seen)
+	}
+	return compareKeys(a.key, b.key)
 }
 
 // takeAuthor notes that a connection of a client writes; false if a later one has written already.
 func (rs *retainedStore) takeAuthor(key command.SessionKey, epoch uint64, now int64) bool {
-	return rs.raiseEpoch(key, epoch, now, false)
+	return rs.raiseEpoch(rs.authors.byKey[key], key, epoch, now, false)
 }
 
-// raiseEpoch creates or updates a record, unless it has a higher epoch.
-func (rs *retainedStore) raiseEpoch(key command.SessionKey, epoch uint64, now int64, ofTopic bool) bool {
-	if strings.IndexByte(key.Tenant, 0) >= 0 || strings.IndexByte(key.ClientID, 0) >= 0 {
-		return true // no client is called that
-	}
-	a := rs.authors.byKey[key]
+// raiseEpoch updates a, which is the record of key, unless it has a higher epoch. If a is nil, it creates the record.
+func (rs *retainedStore) raiseEpoch(a *author, key command.SessionKey, epoch uint64, now int64, ofTopic bool) bool {
 	switch {
+	case a == nil && (strings.IndexByte(key.Tenant, 0) >= 0 || strings.IndexByte(key.ClientID, 0) >= 0):
+		return true // no client is called that
 	case a == nil:
 		a = &author{key: command.SessionKey{Tenant: strings.Clone(key.Tenant), ClientID: strings.Clone(key.ClientID)}}
 		rs.authors.byKey[a.key] = a

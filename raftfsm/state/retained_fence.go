@@ -19,7 +19,8 @@ const levelTopicFences = 26
 const fenceSeparator = "\xff"
 
 func fenceKey(client command.SessionKey, topic []byte) command.SessionKey {
-	client.ClientID += fenceSeparator + strconv.FormatUint(recordHash(keyAuthor, topic), 36)
+	var digits [13]byte
+	client.ClientID += fenceSeparator + string(strconv.AppendUint(digits[:0], recordHash(keyAuthor, topic), 36))
 	return client
 }
 
@@ -41,22 +42,26 @@ func (s *Shard) stampReceived(ss *session, m *command.Message, raw []byte) []byt
 func (rs *retainedStore) passFence(p *command.Publish, m *command.Message, now int64) bool {
 	client := command.SessionKey{Tenant: p.Tenant, ClientID: m.Publisher}
 	fence, floor := fenceKey(client, m.Topic), uint64(0)
-	if a := rs.authors.byKey[client]; a != nil {
-		floor = a.floor
+	ofClient, ofTopic := rs.authors.byKey[client], rs.authors.byKey[fence]
+	if ofClient != nil {
+		floor = ofClient.floor
 	}
 	fenced := p.Epoch
 	if p.Origin.Shard == 0 {
-		if a := rs.authors.byKey[fence]; p.Epoch <= floor || a != nil && p.Epoch <= a.epoch {
+		if p.Epoch <= floor || ofTopic != nil && p.Epoch <= ofTopic.epoch {
 			return false
 		}
 		fenced--
 	}
 	// A later connection resends QoS 1 and 2, on whatever topic. It does not resend QoS 0.
-	if !rs.takeAuthor(client, p.Epoch, now) && p.Origin.Shard == 0 && m.QoS > 0 {
+	if !rs.raiseEpoch(ofClient, client, p.Epoch, now, false) && p.Origin.Shard == 0 && m.QoS > 0 {
 		return false
 	}
+	if ofTopic != nil && ofTopic.gone { // a fence from before levelTopicFences ages with the clients
+		ofTopic = nil
+	}
 	if fenced > floor {
-		rs.raiseEpoch(fence, fenced, now, true)
+		rs.raiseEpoch(ofTopic, fence, fenced, now, true)
 	}
 	return true
 }
