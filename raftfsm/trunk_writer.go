@@ -23,7 +23,7 @@ type frameWriter struct {
 }
 
 // keptBuffer is how much memory a writer keeps between bursts.
-const keptBuffer = 64 << 10
+const keptBuffer = 256 << 10
 
 // send hands in a frame. An error says that the stream has ended; without one the frame is written
 // unless the stream ends first.

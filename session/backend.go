@@ -332,38 +332,11 @@ const (
 	SubscribersOffline
 )
 
-// DeliveryState is the progress of a delivery.
-type DeliveryState byte
-
 // The states of an inbox entry.
-const (
-	Queued   DeliveryState = 1 // PUBLISH is to be sent
-	Received DeliveryState = 2 // PUBREC is committed, PUBREL is to be sent
-)
+const Queued, Received = command.DeliveryQueued, command.DeliveryReceived //nolint:revive // package command documents both
 
 // Delivery is one inbox entry.
-type Delivery struct {
-	Seq uint64
-	Msg command.Message
-	// QoS is the effective QoS. An entry with QoS 0 is complete as soon as it is sent.
-	QoS byte
-	// Retain is the flag to send (Retain As Published).
-	Retain bool
-	SubIDs []uint32
-	State  DeliveryState
-	// Dup reports whether the entry may have been sent before.
-	Dup bool
-	// Withheld marks an expired entry that has lost Dup, because a connection may have passed over it instead of sending it.
-	Withheld bool
-	// Weak marks a relayed QoS 0 message that may give way to a later one of its publisher and topic.
-	Weak bool
-	// ExpiresAt is in unix ms of the group's clock, 0 for never.
-	ExpiresAt int64
-	// Shared means that a shared subscription can give the entry to another member; see Ack.TooLarge.
-	Shared bool
-	// Share is the shared subscription that assigned the entry, as $share/name/filter, if it is known.
-	Share string
-}
+type Delivery = command.Delivery
 
 // Page is a page of inbox entries.
 type Page struct {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
@@ -63,6 +64,9 @@ const fetchAttempts = 100
 // fetchRoom bounds the entries that a read makes room for before it has found them. Fewer may fit into the page.
 const fetchRoom = 512
 
+// pooledItems bounds the list that a recycled fetch keeps, and clears after each use.
+const pooledItems = 16
+
 // fetchStep says how a step of a fetch ended.
 type fetchStep byte
 
@@ -86,10 +90,27 @@ func (s *Shard) Peek(ref command.SessionRef, cursor uint64, maxMsgs, maxBytes in
 	return s.read(&fetch{ref: ref, maxMsgs: max(1, maxMsgs), maxBytes: max(1, maxBytes), peek: true}, cursor)
 }
 
+// fetches recycles each fetch with its list of items, because a broadcast makes every connection read a page.
+var fetches = sync.Pool{New: func() any { return new(fetch) }}
+
+// reset makes f a copy of what, and keeps the memory of its items.
+func (f *fetch) reset(what *fetch) {
+	items := f.items[:0]
+	clear(items[:cap(items)])
+	*f = *what
+	if cap(items) <= pooledItems {
+		f.items = items
+	}
+}
+
 func (s *Shard) read(what *fetch, cursor uint64) (Page, error) {
+	f := fetches.Get().(*fetch)
+	defer func() {
+		f.reset(&fetch{})
+		fetches.Put(f)
+	}()
 	for range fetchAttempts {
-		f := new(fetch)
-		*f = *what
+		f.reset(what)
 		f.s, f.cursor, f.next, f.loggedFloor = s, cursor, cursor, noSeq
 		step, err := f.run()
 		if err != nil {
@@ -190,7 +211,7 @@ func (f *fetch) plan() (fetchStep, error) {
 func (f *fetch) hot(b *inbox) {
 	seq := max(f.next, b.hot)
 	f.next = seq
-	if f.items == nil && seq < b.next && seq <= f.limit { // one allocation in place of a slice that doubles
+	if len(f.items) == 0 && seq < b.next && seq <= f.limit { // one allocation in place of a slice that doubles
 		f.items = slices.Grow(f.items, int(min(b.next-seq, b.hotLive, f.limit-seq+1, uint64(f.maxMsgs), fetchRoom)))
 	}
 	for ; seq < b.next; seq++ {

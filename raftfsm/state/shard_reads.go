@@ -179,7 +179,7 @@ func (s *Shard) OriginPage(after uint64, limit, bytes int) []Originated {
 		limit = 0
 	}
 	list := s.origins.list[s.origins.find(after+1):]
-	out, size := make([]Originated, 0, min(limit, len(list), 64)), 0
+	out, size := make([]Originated, 0, min(limit, len(list), 256)), 0
 	for _, o := range list {
 		if len(out) >= limit || size >= bytes {
 			break

@@ -2,40 +2,11 @@ package state
 
 import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
-// DeliveryState says how far the delivery of an inbox entry has come.
-type DeliveryState byte
-
 // The states of an inbox entry.
-const (
-	Queued   DeliveryState = 1 // PUBLISH is to be sent
-	Received DeliveryState = 2 // PUBREC is committed, PUBREL is to be sent; Msg is empty
-)
+const Queued, Received = command.DeliveryQueued, command.DeliveryReceived //nolint:revive // package command documents both
 
 // Delivery is one inbox entry.
-type Delivery struct {
-	// Seq counts the entries of a session from 1.
-	Seq uint64
-	Msg command.Message
-	// QoS is the effective QoS. Entries with QoS 0 are acknowledged by who sends them.
-	QoS byte
-	// Retain is the flag to send (Retain As Published).
-	Retain bool
-	// SubIDs are the identifiers of all matching subscriptions, sorted.
-	SubIDs []uint32
-	State  DeliveryState
-	// Dup says that the entry may have been sent on an earlier connection.
-	Dup bool
-	// Withheld marks an expired entry that has lost Dup, because a connection may have passed over it instead of sending it.
-	Withheld bool
-	// Weak marks a relayed QoS 0 message that may give way to a later one of its publisher and topic.
-	Weak bool
-	// ExpiresAt is a message time in unix ms, 0 for never.
-	ExpiresAt int64
-	// Shared means that a shared subscription can give the entry to another member (GiveBack.TooLarge).
-	Shared bool
-	// Share is the shared subscription that assigned the entry, as $share/name/filter, or "".
-	Share string
-}
+type Delivery = command.Delivery
 
 // Page is a run of inbox entries.
 type Page struct {

@@ -101,16 +101,10 @@ func (gw *Gateway) fetchLater(ref command.SessionRef, cursor uint64, delay time.
 }
 
 func (gw *Gateway) toPage(ref command.SessionRef, p *state.Page) (session.Page, error) {
-	out := session.Page{Next: p.Next, More: p.More, Clamped: p.Clamped, ClaimTo: p.ClaimTo, End: p.End, WeakEnd: p.WeakEnd, Floor: p.Floor, Now: p.Now}
-	out.Deliveries = make([]session.Delivery, len(p.Deliveries))
-	for i := range p.Deliveries {
-		d := &p.Deliveries[i]
-		out.Deliveries[i] = session.Delivery{
-			Seq: d.Seq, Msg: d.Msg, QoS: d.QoS, Retain: d.Retain, SubIDs: d.SubIDs, Withheld: d.Withheld,
-			State: session.DeliveryState(d.State), Dup: d.Dup, Weak: d.Weak, ExpiresAt: d.ExpiresAt, Shared: d.Shared, Share: d.Share,
-		}
-	}
-	return gw.attachPayloads(ref, out)
+	return gw.attachPayloads(ref, session.Page{
+		Deliveries: p.Deliveries, Next: p.Next, More: p.More, Clamped: p.Clamped, ClaimTo: p.ClaimTo, End: p.End,
+		WeakEnd: p.WeakEnd, Floor: p.Floor, Now: p.Now,
+	})
 }
 
 // attachPayloads truncates a page after its first large payload, and makes that payload readable. The shard

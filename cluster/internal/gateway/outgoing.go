@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -47,7 +46,7 @@ func (gw *Gateway) start(ctx context.Context, o *outgoing, limit time.Duration, 
 		}
 	}
 	q := &queuedMessage{outgoing: *o}
-	q.Message.Message, q.raw = cloneMessage(o.Message.Message), o.Append(make([]byte, 0, o.Size()))
+	q.Message.Message, q.raw = cloneMessage(o.Message.Message)
 	if err := q.prepareStore(ctx); err != nil && o.Plan.Source() == publish.Client {
 		done(unavailable(err))
 		return
@@ -69,11 +68,13 @@ func (gw *Gateway) start(ctx context.Context, o *outgoing, limit time.Duration, 
 	gw.sequencer.Enqueue(&q.Message, q, size, limit, done)
 }
 
-// cloneMessage copies a message whose slices belong to the caller.
-func cloneMessage(m *command.Message) *command.Message {
-	c := *m
-	c.Topic, c.Payload, c.Props = bytes.Clone(m.Topic), bytes.Clone(m.Payload), bytes.Clone(m.Props)
-	return &c
+// cloneMessage copies a message whose slices belong to the caller. Those of the copy are parts of its encoded form.
+func cloneMessage(m *command.Message) (clone *command.Message, raw []byte) {
+	var parts command.Message
+	c, raw := *m, m.Append(make([]byte, 0, m.Size()))
+	_ = parts.Decode(raw) // it has just been encoded
+	c.Topic, c.Payload, c.Props = parts.Topic, parts.Payload, parts.Props
+	return &c, raw
 }
 
 // outcome returns the outcome of a message that has reached all its targets.

@@ -2,6 +2,7 @@ package group
 
 import (
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group/lane"
@@ -82,6 +83,8 @@ func (gs *Set) SendBatch(shard uint32, batch []byte, done func(command.BatchResu
 // lingerShift places a batch's linger, in microseconds, above its shard number.
 const lingerShift = 32
 
+var frames = sync.Pool{New: func() any { return new([]byte) }}
+
 // SendLingering is SendBatch for a batch that may wait on the leader for others.
 func (gs *Set) SendLingering(shard uint32, batch []byte, wait time.Duration, done func(command.BatchResult, uint64, error)) {
 	leader := gs.LeaderOf(shard)
@@ -98,10 +101,13 @@ func (gs *Set) SendLingering(shard uint32, batch []byte, wait time.Duration, don
 		return
 	}
 	head := uint64(shard) | uint64(wait.Microseconds())<<lingerShift
-	frame := append(wire.Uint(make([]byte, 0, len(batch)+8), head), batch...)
-	gs.peers.Links.Call(leader, peer.KindLaneBatch, frame, func(resp []byte, err error) {
+	frame := frames.Get().(*[]byte)
+	defer frames.Put(frame) // Call copies it
+	*frame = append(wire.Uint((*frame)[:0], head), batch...)
+	fits := len(*frame) <= peer.MaxPayload
+	gs.peers.Links.Call(leader, peer.KindLaneBatch, *frame, func(resp []byte, err error) {
 		// The batch was applied, but its results are too large to send. The lane must continue.
-		if errors.Is(err, peer.ErrTooLarge) && len(frame) <= peer.MaxPayload {
+		if errors.Is(err, peer.ErrTooLarge) && fits {
 			done(command.BatchResult{Code: command.ResultsGone}, 0, nil)
 			return
 		}
