@@ -119,6 +119,7 @@ func BaseOptions(fs vfs.FS, fst *FailStop, lg *zap.Logger) *pebble.Options {
 		CompactionConcurrencyRange:  func() (lower, upper int) { return 1, 2 },
 		Logger:                      pebbleLogger{lg: lg.Sugar(), fst: fst},
 	}
+	o.Experimental.CompactionScheduler = newCompactionScheduler()
 	o.TargetFileSizes[0] = flushFile
 	o.TargetFileSizes[1] = 4 << 20 // the default, which keeps the steps of a compaction small on a full disk
 	o.EventListener = &pebble.EventListener{
