@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -23,7 +24,7 @@ const stateEvery = 250 * time.Millisecond
 // followState drains, undrains or ends this node as its state demands. It runs until the node stops.
 func (n *Node) followState() {
 	stopDraining, rate := context.CancelFunc(nil), 0 // while this node is away
-	for local.Sleep(n.Ctx, stateEvery) == nil {
+	for local.Sleep(n.Ctx, tick.Until(stateEvery)) == nil {
 		v := n.Groups.View()
 		rec := v.Nodes[n.NodeID]
 		if rec == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/admin/event"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 // logEventsEvery is how often events are copied to the log.
@@ -28,7 +29,7 @@ type eventLog struct {
 // logEvents copies events to the log until the node stops.
 func (n *Node) logEvents() {
 	l := &eventLog{n: n, says: event.Types()}
-	for local.Sleep(n.Ctx, logEventsEvery) == nil {
+	for local.Sleep(n.Ctx, tick.Until(logEventsEvery)) == nil {
 		l.look()
 		for n.events.ReportLost() && local.Sleep(n.Ctx, lostEvery) == nil {
 			l.look()

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 // watchLeadership reads raft's leadership notices. raft blocks until each is read. "Leader" is
@@ -15,12 +17,13 @@ import (
 // earlier leadership of this replica is under way until its message has an answer or a timeout. So a barrier
 // that is not in the log after a heartbeat goes again.
 func (g *Group) watchLeadership() {
-	again := time.NewTicker(g.cfg.Heartbeat)
+	again := time.NewTimer(tick.Until(g.cfg.Heartbeat))
 	defer again.Stop()
 	var wedge wedgeWatch
 	for {
 		select {
 		case <-again.C:
+			again.Reset(tick.Until(g.cfg.Heartbeat))
 			g.sampleWait()
 			g.proposals.retryBarrier()
 			if wedge.look(g) {

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 // beatsPerTimeout is how many heartbeats fit into a heartbeat timeout. raft would send five to ten, each
@@ -13,8 +15,7 @@ const beatsPerTimeout = 4
 // awaitBeat waits for the next of the moments at which all groups of a node send their heartbeats: they share
 // the system calls of their trunk, and wake a follower once.
 func (g *Group) awaitBeat() {
-	every := g.cfg.Heartbeat / beatsPerTimeout
-	t := time.NewTimer(every - time.Since(g.h.born)%every)
+	t := time.NewTimer(tick.Until(g.cfg.Heartbeat / beatsPerTimeout))
 	defer t.Stop()
 	select {
 	case <-t.C:

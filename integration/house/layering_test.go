@@ -45,6 +45,7 @@ func layers() map[string]int {
 		"internal/lib/reference":            0,
 		"internal/lib/resource":             0,
 		"internal/lib/quorum":               0,
+		"internal/lib/tick":                 0,
 		"cluster/internal/local/site":       2,
 		"api/internal/browse":               1,
 		"internal/journal":                  1,
@@ -175,7 +176,7 @@ func layers() map[string]int {
 		"examples/go/worker":    0,
 
 		// The second program lies above the broker, so the broker can import no part of it.
-		"cmd/flotilla/internal/server/collector": 0,
+		"cmd/flotilla/internal/server/collector": 1,
 		"cmd/flotilla/internal/sibling":          0,
 		"cmd/flotilla/internal/server":           14,
 		"cmd/flotilla/internal/escape":           0,

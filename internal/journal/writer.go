@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 const (
-	// tick is how often the writer looks at the buffers. It drains a stream that has flushBytes, or that it has
+	// roundEvery is how often the writer looks at the buffers. It drains a stream that has flushBytes, or that it has
 	// not drained for flushAge.
-	tick       = 100 * time.Millisecond
+	roundEvery = 100 * time.Millisecond
 	flushBytes = 32 << 10
 	flushAge   = time.Second
 	// burstSeconds is for how many seconds a stream can save up its write rate.
@@ -64,11 +66,12 @@ func (w *writer) run() {
 	w.load()
 	w.round(false)
 	close(w.loaded)
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
+	timer := time.NewTimer(tick.Until(roundEvery))
+	defer timer.Stop()
 	for {
 		select {
-		case <-ticker.C:
+		case <-timer.C:
+			timer.Reset(tick.Until(roundEvery))
 			w.round(false)
 		case flushed := <-w.flushes:
 			w.round(true)

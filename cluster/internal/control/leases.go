@@ -14,6 +14,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -114,15 +115,16 @@ func (c *Control) takeOverLeases(l *leader, term uint64) {
 
 // watchLeases declares nodes down, fences gateways, and follows the lease settings.
 func (c *Control) watchLeases(ctx context.Context, l *leader) {
-	tick := time.NewTicker(leaseWatchEvery)
-	defer tick.Stop()
+	timer := time.NewTimer(tick.Until(leaseWatchEvery))
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case req := <-l.fences:
 			c.fence(ctx, l, req)
-		case <-tick.C:
+		case <-timer.C:
+			timer.Reset(tick.Until(leaseWatchEvery))
 			c.declareDown(l)
 			v := c.groups.View()
 			c.followLength(ctx, l, l.serving, setting.KeyLostBound, setting.LeaseLength(&c.Cfg, v))

@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/ask"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
@@ -40,7 +41,7 @@ func (gw *Gateway) kick(ref command.SessionRef, code mqtt.ReasonCode) {
 // WatchTakeovers closes connections that have lost their session without being told. It runs until the node
 // stops.
 func (gw *Gateway) WatchTakeovers() {
-	for local.Sleep(gw.Ctx, overEvery) == nil {
+	for local.Sleep(gw.Ctx, tick.Until(overEvery)) == nil {
 		if !gw.groups.ServesAll() {
 			gw.endOver(gw.Ctx, func(_ *group.Routing, shard uint32) bool { return gw.groups.ServingReplica(shard) == nil })
 		}

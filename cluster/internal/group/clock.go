@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 const (
@@ -125,7 +126,7 @@ func (c *clock) now() int64 {
 
 // runClocks keeps the clocks of this node's replicas running while they have a quorum.
 func (gs *Set) runClocks() {
-	for local.Sleep(gs.Ctx, contactEvery) == nil {
+	for local.Sleep(gs.Ctx, tick.Until(contactEvery)) == nil {
 		gs.confirmQuorum(gs.Replicas()...)
 		gs.askControlContact()
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group/route"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
@@ -176,8 +177,8 @@ func (l *Lead) Wake() {
 
 // duties runs until leadership ends.
 func (l *Lead) duties(ctx context.Context) {
-	tick := time.NewTicker(dutyEvery)
-	defer tick.Stop()
+	timer := time.NewTimer(tick.Until(dutyEvery))
+	defer timer.Stop()
 	l.followMembers()
 	if l.stamper.outdated() && l.State.OriginsAwaitTick(true) {
 		l.tick() // so that the pump need not wait for the control group
@@ -193,7 +194,8 @@ func (l *Lead) duties(ctx context.Context) {
 			}
 			l.keepTime()
 			l.tellFull()
-		case <-tick.C:
+		case <-timer.C:
+			timer.Reset(tick.Until(dutyEvery))
 			l.keepTime()
 			l.Origins.Wake() // in case a wake-up was lost in a change of leader
 			l.checkpoint()

@@ -10,6 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group/msgtime"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
@@ -141,7 +142,7 @@ func (gs *Set) readClocksOf(node string) {
 // runMessageClocks keeps the readings recent, so that a new leader need not wait for any. It is separate from
 // runClocks, which must not wait for a state machine.
 func (gs *Set) runMessageClocks() {
-	for local.Sleep(gs.Ctx, contactEvery) == nil {
+	for local.Sleep(gs.Ctx, tick.Until(contactEvery)) == nil {
 		for _, r := range gs.Replicas() {
 			r.messages.readClocks()
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 // A shard's leader makes its Raft group match the placement. It changes one replica at a time, and adds
@@ -28,7 +29,7 @@ const (
 
 // keepReplicas makes the group follow its placement until the leadership ends.
 func (l *Lead) keepReplicas(ctx context.Context) {
-	for local.Sleep(ctx, dutyEvery) == nil {
+	for local.Sleep(ctx, tick.Until(dutyEvery)) == nil {
 		if err := l.replicaStep(ctx); err != nil && ctx.Err() == nil {
 			l.gs.Log.Debug("replicas do not match the placement yet", zap.Uint32("group", l.Shard), zap.Error(err))
 		}

@@ -9,13 +9,14 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/fitness"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
 
 // FollowFitness transfers every leadership that this node has or wins while it is unfit or must follow. It runs
 // until the node stops. The node still stands for election, because it may be the only voter that can win.
 func (gs *Set) FollowFitness() {
-	for local.Sleep(gs.Ctx, fitness.Interval/2) == nil {
+	for local.Sleep(gs.Ctx, tick.Until(fitness.Interval/2)) == nil {
 		if f := gs.Fitness(); f.Fit(gs.NodeID) && !f.MustFollow(gs.NodeID) {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm"
 )
 
@@ -20,7 +21,7 @@ const unroutedLimit = 750 * time.Millisecond
 func (l *Lead) watchUnrouted(ctx context.Context) {
 	var oldest uint64
 	since := time.Now()
-	for local.Sleep(ctx, dutyEvery) == nil {
+	for local.Sleep(ctx, tick.Until(dutyEvery)) == nil {
 		low := l.State.OriginLow()
 		if l.gs.KeepsUp(l.gs.View()) && (low != oldest || len(l.State.Origins(0, 1)) == 0 || l.gs.routingFault() == "") {
 			oldest, since = low, time.Now()

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
@@ -126,7 +127,7 @@ func newSampler(led func() []source, now func() int64, log *zap.Logger) *sampler
 func (s *sampler) run(ctx context.Context) {
 	var due time.Time
 	announced := announcer{}
-	for local.Sleep(ctx, checkEvery) == nil {
+	for local.Sleep(ctx, tick.Until(checkEvery)) == nil {
 		led := s.led()
 		if time.Now().Before(due) && slices.Equal(led, s.last.Load().sources) {
 			continue

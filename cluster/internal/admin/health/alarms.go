@@ -9,6 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/api/view"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/alarm"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 // alarmEvery is how often write queues and outside services are sampled, and the alarms of this package are updated.
@@ -17,7 +18,7 @@ const alarmEvery = time.Second
 // watchAlarms keeps the alarms current until the node stops.
 func (mo *Monitor) watchAlarms() {
 	var logins, authorizer serviceWatch
-	for local.Sleep(mo.Ctx, alarmEvery) == nil {
+	for local.Sleep(mo.Ctx, tick.Until(alarmEvery)) == nil {
 		mo.sampleQueues()
 		mo.checkAlarms()
 		mo.AlarmRegistry.SetDetail(alarm.LoginServiceFailing, logins.sample(mo.server.LoginOutcomes()).describeLogins())

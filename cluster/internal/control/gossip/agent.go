@@ -15,6 +15,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/resource"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
@@ -66,10 +67,15 @@ func New(peers *ask.Peers, groups *group.Set, starts uint64, sources ...Source) 
 
 // Run reports and decides until the node stops.
 func (a *Agent) Run() {
-	for slept := time.Now(); awaitRound(a.Ctx) == nil; slept = time.Now() {
+	for {
+		slept := time.Now()
+		late, err := awaitRound(a.Ctx)
+		if err != nil {
+			return
+		}
 		elapsed, v := time.Since(slept), a.groups.View()
 		a.noteMembers(v)
-		a.own = a.measure(elapsed)
+		a.own = a.measure(elapsed, late)
 		c := a.cluster(v)
 		var res *fitness.Result
 		a.state, res = fitness.Decide(a.state, c, elapsed)
@@ -82,17 +88,20 @@ func (a *Agent) Run() {
 	}
 }
 
-// awaitRound sleeps for one interval and then passes through the run queue. A timer lets its goroutine skip that
-// queue, but probes wait in it, so a busy node would otherwise look like a slow link.
-func awaitRound(ctx context.Context) error {
-	err := local.Sleep(ctx, fitness.Interval)
+// awaitRound sleeps for about one interval, passes through the run queue, and returns how late it is. A timer lets its
+// goroutine skip that queue, but probes wait in it, so a busy node would otherwise look like a slow link. Rounds lie
+// halfway between the ticks of other periodic work, which would add to the round trips too.
+func awaitRound(ctx context.Context) (late time.Duration, err error) {
+	wait := tick.Until(fitness.Interval) + fitness.Interval/2
+	due := time.Now().Add(wait)
+	err = local.Sleep(ctx, wait)
 	runtime.Gosched()
-	return err
+	return max(0, time.Since(due)), err
 }
 
 func average(mean, sample time.Duration) time.Duration { return mean + (sample-mean)/meanSamples }
 
-func (a *Agent) measure(elapsed time.Duration) *fitness.Report {
+func (a *Agent) measure(elapsed, late time.Duration) *fitness.Report {
 	last := a.own
 	r := &fitness.Report{Node: a.NodeID, Start: last.Start, Seq: last.Seq + 1, Verdict: last.Verdict}
 	for _, source := range a.sources {
@@ -101,10 +110,10 @@ func (a *Agent) measure(elapsed time.Duration) *fitness.Report {
 	if r.Fsync.Mean = last.Fsync.Mean; r.Fsync.Now > 0 {
 		r.Fsync.Mean = average(r.Fsync.Mean, r.Fsync.Now)
 	}
-	late, cpu := max(0, elapsed-fitness.Interval), resource.CPUTime()
+	cpu := resource.CPUTime()
 	r.Scheduling = fitness.Latency{Now: late, Mean: average(last.Scheduling.Mean, late)}
 	r.Working, a.cpu = cpu == 0 || (cpu-a.cpu).Seconds() >= workingCores*elapsed.Seconds(), cpu
-	a.pauses = a.pauses.After(elapsed, r.Working)
+	a.pauses = a.pauses.After(fitness.Interval+late, r.Working)
 	r.Pauses = uint64(len(a.pauses))
 	r.LeadsControl = a.groups.LeaderOf(0) == a.NodeID
 	r.CatchingUp = a.groups.SiteCatchesUp()

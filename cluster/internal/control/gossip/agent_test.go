@@ -5,8 +5,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/fitness"
 )
 
 func TestRoundWaitsInTheRunQueue(t *testing.T) {
@@ -24,14 +22,16 @@ func TestRoundWaitsInTheRunQueue(t *testing.T) {
 			}
 		})
 	}
-	began := time.Now()
+	var sum time.Duration
 	for range rounds {
-		if err := awaitRound(t.Context()); err != nil {
+		late, err := awaitRound(t.Context())
+		if err != nil {
 			t.Fatal(err)
 		}
+		sum += late
 	}
 	// This is a lower bound, so a slow machine cannot fail it.
-	if late := time.Since(began)/rounds - fitness.Interval; late < workers*turn/8 {
+	if late := sum / rounds; late < workers*turn/8 {
 		t.Errorf("a round is %v late, although the run queue holds %v of work", late, workers*turn)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/quorum"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
@@ -27,7 +28,7 @@ func (l *Guard) WatchDisk() {
 	}
 	l.checkDisk()
 	l.Go(func() {
-		for local.Sleep(l.Ctx, fitness.Interval) == nil {
+		for local.Sleep(l.Ctx, tick.Until(fitness.Interval)) == nil {
 			l.checkDisk()
 		}
 	})

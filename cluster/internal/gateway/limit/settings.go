@@ -10,6 +10,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/group"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 // FollowSettings applies the cluster's settings to the shards that this node leads, until the node stops. The view
 // only tells it when to look: group.Lead.Configure reads the current one.
 func (l *Guard) FollowSettings() {
-	for local.Sleep(l.Ctx, settingsEvery) == nil {
+	for local.Sleep(l.Ctx, tick.Until(settingsEvery)) == nil {
 		var round sync.WaitGroup
 		for _, lead := range l.groups.LedShards() {
 			has := lead.State.Settings()

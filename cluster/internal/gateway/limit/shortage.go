@@ -11,6 +11,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/alarm"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/fitness"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
 
@@ -49,7 +50,7 @@ type finding struct {
 func (l *Guard) watchShortage() {
 	var s *shortage
 	trend := forecast{renewed: time.Now()} // the replicas are not open yet
-	for took := time.Duration(0); local.Sleep(l.Ctx, min(max(fitness.Interval, surveyPause*took), surveyPauseMost)) == nil; {
+	for took := time.Duration(0); local.Sleep(l.Ctx, min(max(tick.Until(fitness.Interval), surveyPause*took), surveyPauseMost)) == nil; {
 		began, f, detail := time.Now(), &finding{}, ""
 		if steps, free := l.squeeze.steps.Load(), l.squeeze.free.Load(); steps == 0 {
 			s = nil

@@ -13,6 +13,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/fitness"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/placement"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/setting"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 )
@@ -90,7 +91,7 @@ func (l *Guard) ReportStored(r *fitness.Report) {
 }
 
 func (l *Guard) watchStored() {
-	for local.Sleep(l.Ctx, fitness.Interval) == nil {
+	for local.Sleep(l.Ctx, tick.Until(fitness.Interval)) == nil {
 		l.checkStored()
 	}
 }

@@ -3,6 +3,8 @@ package limit
 import (
 	"fmt"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 const (
@@ -14,14 +16,15 @@ const (
 
 // watch monitors the memory and the session queues until the node stops.
 func (l *Guard) watch() {
-	tick := time.NewTicker(memoryEvery)
-	defer tick.Stop()
+	timer := time.NewTimer(tick.Until(memoryEvery))
+	defer timer.Stop()
 	for {
 		select {
 		case <-l.Ctx.Done():
 			l.pause(false)
 			return
-		case <-tick.C:
+		case <-timer.C:
+			timer.Reset(tick.Until(memoryEvery))
 		}
 		l.look(time.Now())
 	}

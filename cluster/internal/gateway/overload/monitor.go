@@ -9,6 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/alarm"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/admission"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 // alarmTicks is by how many the ticks with overload must outnumber those without it to raise the alarm, and the
@@ -47,9 +48,14 @@ func New(node *local.Node, lanes func() []*lane.Lane) *Monitor {
 // Run measures until the node stops.
 func (m *Monitor) Run() {
 	var previous time.Duration
-	for slept := time.Now(); local.Sleep(m.node.Ctx, admission.Tick) == nil; slept = time.Now() {
+	for {
+		wait := tick.Until(admission.Tick)
+		due := time.Now().Add(wait)
+		if local.Sleep(m.node.Ctx, wait) != nil {
+			return
+		}
 		runtime.Gosched() // a timer lets its goroutine skip the run queue
-		late := max(0, time.Since(slept)-admission.Tick)
+		late := max(0, time.Since(due))
 		d := m.commitDelays()
 		d.cpu, previous = min(late, previous), late // a single pause is not a queue
 		m.update(d)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local/wire"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -35,15 +36,16 @@ type allowance struct {
 }
 
 func (b *Book) keepReporting() {
-	tick := time.NewTicker(reportEvery)
-	defer tick.Stop()
+	timer := time.NewTimer(tick.Until(reportEvery))
+	defer timer.Stop()
 	for {
 		select {
 		case <-b.node.Ctx.Done():
 			return
 		case <-b.due:
 			b.report(false)
-		case <-tick.C:
+		case <-timer.C:
+			timer.Reset(tick.Until(reportEvery))
 			b.follow()
 			b.report(true)
 		}

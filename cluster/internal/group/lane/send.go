@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
@@ -13,7 +14,7 @@ import (
 
 // RunUntil is like Run, but fails the pending commands with why.
 func (l *Lane) RunUntil(ctx context.Context, why error) {
-	sweep := time.NewTicker(sweepEvery)
+	sweep := time.NewTimer(tick.Until(sweepEvery))
 	defer sweep.Stop()
 	due := time.NewTimer(time.Hour)
 	defer due.Stop()
@@ -32,6 +33,7 @@ func (l *Lane) RunUntil(ctx context.Context, why error) {
 			l.resume()
 		case <-due.C:
 		case <-sweep.C:
+			sweep.Reset(tick.Until(sweepEvery))
 			l.expire(time.Now())
 			l.resendLost(time.Now())
 			l.dropBuffer()

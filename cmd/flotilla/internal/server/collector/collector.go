@@ -7,6 +7,8 @@ import (
 	"runtime/metrics"
 	"sync"
 	"time"
+
+	"github.com/flotilla-mqtt/flotilla/internal/lib/tick"
 )
 
 const (
@@ -52,13 +54,13 @@ func Pace(ctx context.Context, _ int64, connections func() int) (stop func()) {
 func adapt(ctx context.Context, connections func() int) {
 	defer debug.SetGCPercent(usualPercent)
 	var samples [rateWindow / sampleEvery]int64
-	percent, tick := usualPercent, time.Tick(sampleEvery)
+	percent := usualPercent
 	connected, burstEnd := 0, time.Time{}
 	for oldest := 0; ; oldest = (oldest + 1) % len(samples) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick:
+		case <-time.After(tick.Until(sampleEvery)):
 		}
 		allocated, live := readHeap()
 		rate := (allocated - samples[oldest]) / int64(rateWindow/time.Second)
