@@ -60,6 +60,9 @@ func (s *stager) Stage(p mqtt.Large) (mqtt.Stage, error) {
 	l := newLargePacket(c, p)
 	if p.Type == mqtt.TypePublish && c.params.ref.Epoch != 0 {
 		rateWait := l.pace()
+		if interval := c.params.hiddenPingInterval(); rateWait != nil && p.QoS == 0 && interval > 0 {
+			rateWait = l.awaitBriefly(rateWait, interval)
+		}
 		if rateWait != nil && l.receiveFirst() {
 			l.rateWait = rateWait
 			return l, nil
@@ -83,20 +86,29 @@ func (s *stager) Stage(p mqtt.Large) (mqtt.Stage, error) {
 // pace charges the packet to the rate limits, and returns the wait for them, or nil.
 func (l *largePacket) pace() func() bool {
 	in := &l.conn.inbound
-	client := in.paceClient(l.Size)
-	if client == nil {
-		return in.paceTenant(l.Size)
+	client, tenant := in.paceClient(l.Size), in.paceTenant(l.Size)
+	if client == nil && tenant == nil {
+		return nil
 	}
-	return func() bool {
-		if !client() {
-			return false
-		}
-		tenant := in.paceTenant(l.Size)
-		return tenant == nil || tenant()
-	}
+	return func() bool { return (client == nil || client()) && (tenant == nil || tenant()) }
 }
 
-// receiveFirst reports whether a publish arrives in a file before it waits for a rate limit, and creates that file. A
+// awaitBriefly waits for at most limit, and returns the rest of the wait, or nil.
+func (l *largePacket) awaitBriefly(wait func() bool, limit time.Duration) (rest func() bool) {
+	over := make(chan bool, 1)
+	go func() { over <- wait() }()
+	_ = l.await(func(context.Context) error { // a closing connection ends the wait, and fails in the next step
+		select {
+		case <-over:
+		case <-time.After(limit):
+			rest = func() bool { return <-over }
+		}
+		return nil
+	})
+	return rest
+}
+
+// receiveFirst reports whether a publish arrives in a file before a long wait for a rate limit, and creates that file. A
 // QoS 0 publisher gets no unrequested PINGRESP, so the reader has to reach its PINGREQ.
 func (l *largePacket) receiveFirst() bool {
 	if l.QoS > 0 || l.conn.params.hiddenPingInterval() == 0 {

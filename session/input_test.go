@@ -170,7 +170,7 @@ func TestRateLimitedQoS0PublisherGetsItsPingAnswered(t *testing.T) {
 					time.Sleep(5 * time.Second)
 					c.MustSend(t, &mqtt.Pingreq{})
 					began := time.Now()
-					if expect[*mqtt.Pingresp](r, c); time.Since(began) > time.Second {
+					if expect[*mqtt.Pingresp](r, c); time.Since(began) > 2*time.Second {
 						t.Fatalf("the PINGRESP came after %v", time.Since(began))
 					}
 				}

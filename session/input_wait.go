@@ -16,32 +16,34 @@ func (c *Conn) awaitUnread(wait func(context.Context) error, pingEvery time.Dura
 		defer cancel()
 		return wait(ctx)
 	}
-	listening, began := rd.keepAlive.Waiting(), rd.now()
-	rd.endWait()
+	defer rd.pauseListening()()
 	c.inbound.endTurn()
 	c.scheduler.setThrottled(true)
 	defer c.scheduler.setThrottled(false)
 	defer c.answerUnreadPings(pingEvery)()
-	err := wait(c.life.ctx)
-	now := rd.now()
-	if listening {
-		rd.beginWait(now)
-	}
-	if lost := c.life.lost.Load(); lost != 0 { // the wait does not count toward lostReadTimeout
-		c.life.lost.Add(now - max(began, lost))
-		rd.limitWait()
-	}
-	return err
+	return wait(c.life.ctx)
 }
 
 // throttleInPacket is throttle for a packet that has arrived whole, and that the codec has not returned yet.
 func (c *Conn) throttleInPacket(wait func() bool) bool {
-	rd := &c.reader
-	if rd.keepAlive.Waiting() {
-		rd.endWait()
-		defer func() { rd.beginWait(rd.now()) }()
-	}
+	defer c.reader.pauseListening()()
 	return c.throttle(wait)
+}
+
+// pauseListening keeps a wait inside the codec from counting toward the keep-alive and lostReadTimeout.
+func (rd *reader) pauseListening() (resume func()) {
+	listening, began := rd.keepAlive.Waiting(), rd.now()
+	rd.endWait()
+	return func() {
+		now := rd.now()
+		if listening {
+			rd.beginWait(now)
+		}
+		if lost := rd.life.lost.Load(); lost != 0 {
+			rd.life.lost.Add(now - max(began, lost))
+			rd.limitWait()
+		}
+	}
 }
 
 // answerUnreadPings sends a PINGRESP at each interval of waiting until stop is called. The client's PINGREQ can only
