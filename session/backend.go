@@ -333,7 +333,10 @@ const (
 )
 
 // The states of an inbox entry.
-const Queued, Received = command.DeliveryQueued, command.DeliveryReceived //nolint:revive // package command documents both
+const (
+	Queued   = command.DeliveryQueued
+	Received = command.DeliveryReceived
+)
 
 // Delivery is one inbox entry.
 type Delivery = command.Delivery
@@ -383,6 +386,8 @@ type Ack struct {
 	Rejected bool
 	// Returned lists the jobs of declared queues that cannot be delivered. They are not in Done.
 	Returned []ReturnedJob
+	// Commands has the outcomes of device commands. They are not in Done.
+	Commands []command.CommandOutcome
 	// Progress is command.Ack.Progress. An Ack that has it has no other field.
 	Progress bool
 }

@@ -154,7 +154,7 @@ func (sc *scheduler) settleUnsent(why dropReason) (ack *Ack) {
 	if progress := u.deferred; progress != nil && len(u.seqs) == 0 {
 		if ack != nil {
 			progress.SentTo, progress.Done, progress.TooLarge = max(progress.SentTo, ack.SentTo), ack.Done, ack.TooLarge
-			progress.Returned = ack.Returned
+			progress.Returned, progress.Commands = ack.Returned, ack.Commands
 		}
 		ack, u.deferred = progress, nil
 	}

@@ -2,6 +2,7 @@ package session
 
 import (
 	"hash/maphash"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -35,6 +36,8 @@ type registryEntry struct {
 	// was pending, kickCode why.
 	kicked   uint64
 	kickCode mqtt.ReasonCode
+	// woken means that a wake-up has found no connection while a CONNECT was pending.
+	woken bool
 }
 
 func newRegistry() *registry {
@@ -71,8 +74,8 @@ func (r *registry) abandon(key command.SessionKey) {
 }
 
 // attach makes c the live connection of its session and returns the one that it
-// replaces. If c itself is superseded already, code says why.
-func (r *registry) attach(key command.SessionKey, c *Conn) (old *Conn, code mqtt.ReasonCode) {
+// replaces. If c itself is superseded already, code says why. woken is registryEntry.woken.
+func (r *registry) attach(key command.SessionKey, c *Conn) (old *Conn, code mqtt.ReasonCode, woken bool) {
 	s := r.shard(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,7 +90,7 @@ func (r *registry) attach(key command.SessionKey, c *Conn) (old *Conn, code mqtt
 		old, e.live = e.live, c
 	}
 	s.put(key, e)
-	return old, code
+	return old, code, e.woken
 }
 
 // detach removes c, unless another connection has its place.
@@ -108,7 +111,7 @@ func (s *registryShard) put(key command.SessionKey, e registryEntry) {
 		return
 	}
 	if e.pending == 0 {
-		e.kicked, e.kickCode = 0, 0
+		e.kicked, e.kickCode, e.woken = 0, 0, false
 	}
 	s.m[key] = e
 }
@@ -119,6 +122,23 @@ func (r *registry) find(key command.SessionKey) *Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.m[key].live
+}
+
+// toWake returns the connection of an epoch. If there is none, it returns nil and tells pending CONNECTs, because a clean
+// session reads its inbox only after a wake-up.
+func (r *registry) toWake(ref command.SessionRef) *Conn {
+	s := r.shard(ref.SessionKey)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.m[ref.SessionKey]
+	if e.live != nil && e.live.params.ref.Epoch == ref.Epoch {
+		return e.live
+	}
+	if e.pending > 0 {
+		e.woken = true
+		s.m[ref.SessionKey] = e
+	}
+	return nil
 }
 
 // superseded returns the connection to close because epochs up to epoch are
@@ -192,13 +212,16 @@ func (r *registry) page(tenant, after string, limit int) []*Conn {
 func (r *registry) replace(c *Conn) bool {
 	c.report.presence.mu.Lock()
 	defer c.report.presence.mu.Unlock()
-	old, code := r.attach(c.params.ref.SessionKey, c)
+	old, code, woken := r.attach(c.params.ref.SessionKey, c)
 	if code != 0 {
 		c.life.close(causeOfCode(code, "session taken over while connecting"))
 		return false
 	}
 	if old != nil {
 		old.takenOver("local")
+	}
+	if woken {
+		c.scheduler.noteWeak(command.WeakNotice{}, math.MaxUint64, false)
 	}
 	return true
 }

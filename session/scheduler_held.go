@@ -115,6 +115,7 @@ func (sc *scheduler) noteWeak(n command.WeakNotice, end uint64, broadcast bool) 
 		sc.weakLocked().index.note(n, sc.inbox.cursor, 2*sc.cfg.QueueMessages)
 	}
 	if sc.inbox.cursor < end {
+		sc.inbox.exists = true // a device command gives any session an inbox
 		sc.inbox.bulk = sc.inbox.bulk || broadcast && sc.inbox.several && !sc.inbox.due
 		sc.wakeLocked()
 	}

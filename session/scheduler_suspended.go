@@ -115,7 +115,7 @@ func (sc *scheduler) revisitLocked() bool {
 
 // matchesSuspendedLocked reports whether a suspended subscription may have queued an entry.
 func (sc *scheduler) matchesSuspendedLocked(d *Delivery) (matches bool) {
-	if s := sc.suspensions; s != nil && d.State == Queued && !d.Shared && d.Share == "" && !d.Msg.Job {
+	if s := sc.suspensions; s != nil && d.State == Queued && !d.Shared && d.Share == "" && !d.Msg.Job && !d.Msg.Command {
 		s.filters.Match(d.Msg.Topic, func(uint64, struct{}) { matches = true })
 	}
 	return matches

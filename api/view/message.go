@@ -16,6 +16,8 @@ type Message struct {
 	Properties    Properties `json:"properties,omitzero"`
 	// AtMostOnce requests QoS 0 if QoS is not set. Go cannot tell a QoS of 0 from an omitted field.
 	AtMostOnce bool `json:"-"`
+	// IdempotencyKey is set by the server. It names the caller, the header's value and the place of the message in its request.
+	IdempotencyKey string `json:"-"`
 }
 
 // messageFields is Message without its methods.
@@ -55,6 +57,8 @@ type Published struct {
 	ReasonCode byte   `json:"reason_code" doc:"As in a PUBACK: 0 committed, 16 no matching subscribers."`
 	Reason     string `json:"reason"`
 	ID         string `json:"id,omitempty" doc:"The message ID that queues and streams show: the user property flotilla-id, or else a new UUID."`
+	// Replayed means that an earlier request with the same Idempotency-Key has published the message.
+	Replayed bool `json:"-"`
 }
 
 // PublishResult is what became of one message of a list: with reason_code 128 or above it failed.

@@ -101,10 +101,8 @@ func checkFilter(filter string) error {
 }
 
 func (s *stream) validate() error {
-	if first, rest, _ := strings.Cut(s.Filter, "/"); first == "$SYS" && !strings.HasPrefix(rest, "clients/") {
-		return errors.New("of the $SYS topics, a stream can store only those below $SYS/clients/")
-	}
-	return cmp.Or(router.CheckStreamName(s.Name), checkFilter(s.Filter), atMost("partitions", s.Partitions, router.MaxPartitions))
+	return cmp.Or(router.UnstoredSysFilter(s.Filter), router.CheckStreamName(s.Name), checkFilter(s.Filter),
+		atMost("partitions", s.Partitions, router.MaxPartitions))
 }
 
 func (q *queue) validate() error {

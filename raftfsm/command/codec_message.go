@@ -5,8 +5,8 @@ import (
 )
 
 // Fields of Message: 1 topic, 2 payload, 3 props, 4 bits (QoS, 0x4 retain,
-// 0x8 has expiry, 0x10 identify, 0x20 tell user name, 0x40 job, 0x80 early, 0x100 explicit), 5 expiry,
-// 6 published at, 7 publisher, 8 body, 10 id, 11 user name, 13 version, 14 place, 15 attempt,
+// 0x8 has expiry, 0x10 identify, 0x20 tell user name, 0x40 job, 0x80 early, 0x100 explicit, 0x200 command),
+// 5 expiry, 6 published at, 7 publisher, 8 body, 10 id, 11 user name, 13 version, 14 place, 15 attempt,
 // 16 and 17 order. 9 is a WillGrant, and 21 the listener of a will.
 const (
 	msgQoS      = 0x3
@@ -17,6 +17,7 @@ const (
 	msgJob      = 0x40
 	msgEarly    = 0x80
 	msgExplicit = 0x100
+	msgCommand  = 0x200
 )
 
 func (m *Message) bits() uint64 {
@@ -41,6 +42,9 @@ func (m *Message) bits() uint64 {
 	}
 	if m.Explicit {
 		bits |= msgExplicit
+	}
+	if m.Command {
+		bits |= msgCommand
 	}
 	return bits
 }
@@ -141,6 +145,7 @@ func (m *Message) Decode(b []byte) error {
 			m.Job = bits&msgJob != 0
 			m.Early = bits&msgEarly != 0
 			m.Explicit = bits&msgExplicit != 0
+			m.Command = bits&msgCommand != 0
 			if m.QoS == 3 {
 				f.bad = true
 			}
@@ -174,7 +179,8 @@ func (m *Message) Decode(b []byte) error {
 	return f.err("message")
 }
 
-// Fields of Publish: 1 tenant, 2 message, 3 flags, 4 origin {1 shard, 2 seq, 3 low}, 5 epoch, 6 share.
+// Fields of Publish: 1 tenant, 2 message, 3 flags, 4 origin {1 shard, 2 seq, 3 low}, 5 epoch, 6 share,
+// 7 and 8 the hash and the content of the key.
 
 func (o *OriginKey) size() int {
 	return sizeUint(uint64(o.Shard)) + sizeUint(o.Seq) + sizeUint(o.Low)
@@ -188,6 +194,9 @@ func AppendPublish(dst []byte, p *Publish) []byte {
 		on = p.Origin.size()
 		n += sizeBytes(on)
 	}
+	if p.Key != nil {
+		n += sizeBytes(len(p.Key.Hash)) + sizeUint(p.Key.Content)
+	}
 	dst = protowire.AppendVarint(dst, uint64(KindPublish)<<1)
 	dst = protowire.AppendVarint(dst, uint64(n))
 	dst = putString(dst, 1, p.Tenant)
@@ -200,7 +209,10 @@ func AppendPublish(dst []byte, p *Publish) []byte {
 		dst = putUint(dst, 2, p.Origin.Seq)
 		dst = putUint(dst, 3, p.Origin.Low)
 	}
-	return putString(putUint(dst, 5, p.Epoch), 6, p.Share)
+	if dst = putString(putUint(dst, 5, p.Epoch), 6, p.Share); p.Key != nil {
+		dst = putUint(putBytes(dst, 7, p.Key.Hash[:]), 8, p.Key.Content)
+	}
+	return dst
 }
 
 // Decode reads the payload of a publish command. It aliases b.
@@ -232,6 +244,15 @@ func (p *Publish) Decode(b []byte) error {
 			p.Epoch = f.uint()
 		case 6:
 			p.Share = f.string()
+		case 7:
+			p.Key = new(PublishKey)
+			hash := f.bytes()
+			f.bad = f.bad || len(hash) != len(p.Key.Hash)
+			copy(p.Key.Hash[:], hash)
+		case 8:
+			if f.bad = p.Key == nil; !f.bad {
+				p.Key.Content = f.uint()
+			}
 		}
 	}
 	return f.err("publish")

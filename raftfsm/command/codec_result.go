@@ -162,14 +162,14 @@ func (r *Result) plain() bool {
 		len(r.AwaitingRelease) == 0 && r.Index == 0 && len(r.Codes) == 0 && len(r.Existed) == 0 && r.Incarnation == 0 &&
 		r.Gate == 0 && len(r.Replays) == 0 && len(r.Releases) == 0 && r.Dropped == 0 && len(r.Marks) == 0 &&
 		r.SN == nil && len(r.Earlier) == 0 && r.AgeMS == 0 && len(r.Fingerprints) == 0 && len(r.PacketIDs) == 0 &&
-		r.PacketIDSeed == 0
+		r.PacketIDSeed == 0 && r.Receipt == nil
 }
 
 // append writes a full result: 1 code, 2 epoch, 3 present, 4 expiry, 5 previous
 // owner {1 node, 2 incarnation, 3 epoch}, 6 subscription (repeated), 7 packet ids,
 // 8 index, 9 codes, 10 existed, 11 incarnation, 12 gate, 13 replay (repeated)
 // {1 filter, 2 after, 3 marks}, 14 released messages, 15 dropped, 16 marks, 17 MQTT-SN,
-// 18 earlier owner (repeated), 19 age, 20 fingerprints, 21 imported packet IDs, 22 packet ID seed.
+// 18 earlier owner (repeated), 19 age, 20 fingerprints, 21 imported packet IDs, 22 packet ID seed, 23 receipt.
 func (r *Result) append(dst []byte) []byte {
 	dst = putUint(dst, 1, uint64(r.Code))
 	dst = putUint(dst, 2, r.Epoch)
@@ -216,7 +216,7 @@ func (r *Result) append(dst []byte) []byte {
 	dst = putVarints(dst, 14, r.Releases)
 	dst = putVarints(dst, 20, r.Fingerprints)
 	dst = putVarints(dst, 21, r.PacketIDs)
-	dst = putUint(dst, 22, uint64(r.PacketIDSeed))
+	dst = putReceipt(putUint(dst, 22, uint64(r.PacketIDSeed)), r.Receipt)
 	return putSN(putMarks(putUint(dst, 15, r.Dropped), 16, r.Marks), 17, r.SN)
 }
 
@@ -270,6 +270,8 @@ func (r *Result) decode(b []byte) error {
 			var o Owner
 			f.prev(&o)
 			r.Earlier = append(r.Earlier, o)
+		case 23:
+			r.Receipt = f.receipt()
 		case 19:
 			r.AgeMS = f.u32()
 		case 20:

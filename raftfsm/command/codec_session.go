@@ -409,12 +409,12 @@ func AppendAck(dst []byte, a *Ack) []byte {
 	dst = putUint(dst, 9, a.ClaimTo)
 	dst = putUint(dst, 10, uint64(a.Failure))
 	dst = putBool(dst, 11, a.Progress)
-	return closeAt(dst, mark)
+	return closeAt(putOutcomes(dst, a.Commands), mark)
 }
 
 // Decode reads the payload of an ack command, reusing its slices. It aliases b.
 func (a *Ack) Decode(b []byte) error {
-	*a = Ack{Done: a.Done[:0], Received: a.Received[:0]}
+	*a = Ack{Done: a.Done[:0], Received: a.Received[:0], Commands: a.Commands[:0]}
 	f := fields{b: b}
 	for f.next() {
 		switch f.num {
@@ -434,6 +434,8 @@ func (a *Ack) Decode(b []byte) error {
 			a.Failure = Failure(f.u32())
 		case 11:
 			a.Progress = f.bool()
+		case 12:
+			a.Commands = append(a.Commands, f.outcome())
 		default:
 			f.ref(&a.Ref)
 		}

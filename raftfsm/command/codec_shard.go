@@ -248,7 +248,7 @@ func (s *ShardSettings) Append(dst []byte) []byte {
 	dst = putUint(dst, 26, s.ControlIndex)
 	dst = putString(dst, 27, s.DropOldestFor)
 	dst = putUint(dst, 28, s.DropOldestMessages)
-	return putUint(dst, 29, s.DropOldestBytes)
+	return putUint(putUint(dst, 29, s.DropOldestBytes), 30, uint64(s.CommandKeepS))
 }
 
 // Decode reads what Append wrote.
@@ -315,6 +315,8 @@ func (s *ShardSettings) Decode(b []byte) error {
 			s.DropOldestMessages = f.uint()
 		case 29:
 			s.DropOldestBytes = f.uint()
+		case 30:
+			s.CommandKeepS = f.u32()
 		}
 	}
 	return f.err("shard settings")

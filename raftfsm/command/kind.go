@@ -8,42 +8,43 @@ type Kind uint32
 
 // The commands of shards. The control group also applies KindTick and KindDropTenant. Number 15 is reserved.
 const (
-	KindPublish      Kind = 1
-	KindConnect      Kind = 2
-	KindDisconnect   Kind = 3
-	KindSubscribe    Kind = 4
-	KindUnsubscribe  Kind = 5
-	KindAck          Kind = 6
-	KindReceive      Kind = 7
-	KindRelease      Kind = 8
-	KindOriginDone   Kind = 9
-	KindNodeLost     Kind = 10
-	KindTick         Kind = 11
-	KindEndSession   Kind = 12
-	KindCheckpoint   Kind = 13
-	KindConfigure    Kind = 14
-	KindShareMember  Kind = 16
-	KindShareDeliver Kind = 17
-	KindShareSettle  Kind = 18
-	KindReplay       Kind = 19
-	KindRestore      Kind = 20
-	KindRestoreChunk Kind = 21
-	KindRecover      Kind = 22
-	KindGiveBack     Kind = 23
-	KindDropTenant   Kind = 24
-	KindEndShare     Kind = 25
-	KindPart         Kind = 30
-	KindShardSplit   Kind = 32
-	KindSplitChunk   Kind = 33
-	KindFollow       Kind = 34
-	KindForgetLanes  Kind = 40
-	KindRegister     Kind = 41
-	KindSetWill      Kind = 42
-	KindStream       Kind = 43
-	KindSetCursor    Kind = 44
-	KindQueue        Kind = 45
-	KindImport       Kind = 46
-	KindAnswer       Kind = 47
+	KindPublish       Kind = 1
+	KindConnect       Kind = 2
+	KindDisconnect    Kind = 3
+	KindSubscribe     Kind = 4
+	KindUnsubscribe   Kind = 5
+	KindAck           Kind = 6
+	KindReceive       Kind = 7
+	KindRelease       Kind = 8
+	KindOriginDone    Kind = 9
+	KindNodeLost      Kind = 10
+	KindTick          Kind = 11
+	KindEndSession    Kind = 12
+	KindCheckpoint    Kind = 13
+	KindConfigure     Kind = 14
+	KindShareMember   Kind = 16
+	KindShareDeliver  Kind = 17
+	KindShareSettle   Kind = 18
+	KindReplay        Kind = 19
+	KindRestore       Kind = 20
+	KindRestoreChunk  Kind = 21
+	KindRecover       Kind = 22
+	KindGiveBack      Kind = 23
+	KindDropTenant    Kind = 24
+	KindEndShare      Kind = 25
+	KindPart          Kind = 30
+	KindShardSplit    Kind = 32
+	KindSplitChunk    Kind = 33
+	KindFollow        Kind = 34
+	KindForgetLanes   Kind = 40
+	KindRegister      Kind = 41
+	KindSetWill       Kind = 42
+	KindStream        Kind = 43
+	KindSetCursor     Kind = 44
+	KindQueue         Kind = 45
+	KindImport        Kind = 46
+	KindAnswer        Kind = 47
+	KindDeviceCommand Kind = 48
 )
 
 // The commands of the control group.
@@ -106,40 +107,41 @@ const (
 // they determine how old logs are applied.
 var kinds = [...]kindRow{
 	// Name, feature level, key, during a restore.
-	KindPublish:      {"publish", 0, keyOfPublish, onceLoaded},
-	KindConnect:      {"connect", 0, keyOfConnect, refused},
-	KindDisconnect:   {"disconnect", 0, keyOfDisconnect, refused},
-	KindSubscribe:    {"subscribe", 0, keyOfSubscribe, refused},
-	KindUnsubscribe:  {"unsubscribe", 0, keyOfUnsubscribe, refused},
-	KindAck:          {"ack", 0, keyOfAck, refused},
-	KindReceive:      {"receive", 0, keyOfReceive, refused},
-	KindRelease:      {"release", 0, keyOfRelease, refused},
-	KindOriginDone:   {"origin-done", 0, nil, allowed},
-	KindNodeLost:     {"node-lost", 0, nil, allowed},
-	KindTick:         {"tick", 0, nil, allowed},
-	KindEndSession:   {"end-session", 0, keyOfEndSession, refused},
-	KindCheckpoint:   {"checkpoint", 0, nil, allowed},
-	KindConfigure:    {"configure", 0, nil, allowed},
-	KindShareMember:  {"share-member", 0, keyOfShareMember, onceLoaded},
-	KindShareDeliver: {"share-deliver", 0, keyOfShareDeliver, onceLoaded},
-	KindShareSettle:  {"share-settle", 0, keyOfShareSettle, onceLoaded},
-	KindReplay:       {"replay", 0, keyOfReplay, refused},
-	KindRestore:      {"restore", 0, nil, allowed},
-	KindRestoreChunk: {"restore-chunk", 0, nil, allowed},
-	KindRecover:      {"recover", 0, nil, allowed},
-	KindGiveBack:     {"give-back", 7, keyOfGiveBack, refused},
-	KindDropTenant:   {"drop-tenant", 8, nil, refused},
-	KindEndShare:     {"end-share", 8, keyOfEndShare, refused},
-	KindPart:         {"part", 6, nil, onceLoaded},
-	KindShardSplit:   {"shard-split", 11, nil, allowed},
-	KindSplitChunk:   {"split-chunk", 11, nil, allowed},
-	KindFollow:       {"follow", 11, nil, allowed},
-	KindForgetLanes:  {"forget-lanes", 11, nil, allowed},
-	KindStream:       {"stream", 17, keyOfStream, onceLoaded},
-	KindSetCursor:    {"set-cursor", 17, keyOfSetCursor, refused},
-	KindQueue:        {"queue", 17, keyOfQueue, refused},
-	KindImport:       {"import", 21, keyOfImport, refused},
-	KindAnswer:       {"answer", 25, keyOfAnswer, refused},
+	KindPublish:       {"publish", 0, keyOfPublish, onceLoaded},
+	KindConnect:       {"connect", 0, keyOfConnect, refused},
+	KindDisconnect:    {"disconnect", 0, keyOfDisconnect, refused},
+	KindSubscribe:     {"subscribe", 0, keyOfSubscribe, refused},
+	KindUnsubscribe:   {"unsubscribe", 0, keyOfUnsubscribe, refused},
+	KindAck:           {"ack", 0, keyOfAck, refused},
+	KindReceive:       {"receive", 0, keyOfReceive, refused},
+	KindRelease:       {"release", 0, keyOfRelease, refused},
+	KindOriginDone:    {"origin-done", 0, nil, allowed},
+	KindNodeLost:      {"node-lost", 0, nil, allowed},
+	KindTick:          {"tick", 0, nil, allowed},
+	KindEndSession:    {"end-session", 0, keyOfEndSession, refused},
+	KindCheckpoint:    {"checkpoint", 0, nil, allowed},
+	KindConfigure:     {"configure", 0, nil, allowed},
+	KindShareMember:   {"share-member", 0, keyOfShareMember, onceLoaded},
+	KindShareDeliver:  {"share-deliver", 0, keyOfShareDeliver, onceLoaded},
+	KindShareSettle:   {"share-settle", 0, keyOfShareSettle, onceLoaded},
+	KindReplay:        {"replay", 0, keyOfReplay, refused},
+	KindRestore:       {"restore", 0, nil, allowed},
+	KindRestoreChunk:  {"restore-chunk", 0, nil, allowed},
+	KindRecover:       {"recover", 0, nil, allowed},
+	KindGiveBack:      {"give-back", 7, keyOfGiveBack, refused},
+	KindDropTenant:    {"drop-tenant", 8, nil, refused},
+	KindEndShare:      {"end-share", 8, keyOfEndShare, refused},
+	KindPart:          {"part", 6, nil, onceLoaded},
+	KindShardSplit:    {"shard-split", 11, nil, allowed},
+	KindSplitChunk:    {"split-chunk", 11, nil, allowed},
+	KindFollow:        {"follow", 11, nil, allowed},
+	KindForgetLanes:   {"forget-lanes", 11, nil, allowed},
+	KindStream:        {"stream", 17, keyOfStream, onceLoaded},
+	KindSetCursor:     {"set-cursor", 17, keyOfSetCursor, refused},
+	KindQueue:         {"queue", 17, keyOfQueue, refused},
+	KindImport:        {"import", 21, keyOfImport, refused},
+	KindAnswer:        {"answer", 25, keyOfAnswer, refused},
+	KindDeviceCommand: {"device-command", 26, keyOfDeviceCommand, refused},
 	// A restore leaves no valid epoch, so the next two change nothing while it runs.
 	KindRegister: {"register", 12, keyOfRegister, allowed},
 	KindSetWill:  {"set-will", 12, keyOfSetWill, allowed},

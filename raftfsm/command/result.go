@@ -138,6 +138,8 @@ type Result struct {
 	Incarnation uint64
 	// SN is set for a Connect with SN or Wake, and for a Register with a topic.
 	SN *SNResult
+	// Receipt is set for a DeviceCommand, and for a Publish with a Key.
+	Receipt *Receipt
 	// By is set by a lane that has forked in a split, and is never encoded.
 	By *Answerer
 }

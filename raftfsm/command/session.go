@@ -25,6 +25,16 @@ type Publish struct {
 	// Share, if set, is the key of the only shared queue that gets the message. The results are then OK, NoMatch, or
 	// Full if the queue is a quarter full. Admitted skips that check, and other flags are ignored. It needs feature level 17.
 	Share string
+	// Key, with Relay, makes a repeat change nothing. The result is then Duplicate, with the Gate of the first publish
+	// and its PublishedAt as Receipt.CreatedAt, or Occupied if the content differs. It needs feature level 26.
+	Key *PublishKey
+}
+
+// PublishKey is the idempotency key of a publish.
+type PublishKey struct {
+	// Hash covers the key, its caller and the topic, and Content the rest of the message.
+	Hash    [16]byte
+	Content uint64
 }
 
 // PublishFlags say which kinds of targets a shard has for a message.
@@ -312,6 +322,8 @@ type Ack struct {
 	// Progress says that the client has acknowledged a message that bypasses the inbox, and that was sent before every
 	// entry. It restarts the acknowledgement timeouts, from feature level 25.
 	Progress bool
+	// Commands removes device commands, and ends their receipts. It needs feature level 26.
+	Commands []CommandOutcome
 }
 
 // Receive originates an inbound QoS 2 message of a persistent session, and records its packet id. Without

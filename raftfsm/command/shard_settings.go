@@ -83,6 +83,8 @@ type ShardSettings struct {
 	// DropOldestMessages and DropOldestBytes. It needs feature level 26.
 	DropOldestFor                       string
 	DropOldestMessages, DropOldestBytes uint64
+	// CommandKeepS is how long a final receipt is kept, or 0 for DefaultCommandKeepS. It needs feature level 26.
+	CommandKeepS uint32
 }
 
 // DefaultDropOldestMessages limits the messages of an inbox in DropOldestFor, where other inboxes have no such limit.

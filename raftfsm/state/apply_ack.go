@@ -8,7 +8,7 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 	if code != command.OK {
 		return code
 	}
-	if len(a.Done)+len(a.Received) > 0 {
+	if len(a.Done)+len(a.Received)+len(a.Commands) > 0 {
 		ss.heardDrops(s)
 	}
 	if a.ShareRoom != 0 {
@@ -46,6 +46,7 @@ func (s *Shard) applyAck(a *command.Ack) command.ResultCode {
 	if b.logged != nil {
 		ss.ackLogged(s, a)
 	}
+	ss.ackCommands(s, a)
 	for _, r := range a.Done {
 		// A range may claim any size; only what the inbox can hold is visited.
 		for seq := max(r.From, b.floor); seq <= r.To && seq < b.next; seq++ {

@@ -403,6 +403,7 @@ func (s *Shard) endSession(ss *session) {
 	}
 	s.countRoutes(ss, -1)
 	held := ss.settleAll(s) // looks at what the connection perhaps sent
+	ss.dropCommands(s)
 	s.setOwner(ss, ownerKey{})
 	for _, u := range ss.subs {
 		s.dropSub(u)

@@ -45,6 +45,8 @@ func (s *Shard) applyTick(c *command.Tick) command.ResultCode {
 	s.assignLeft()
 	s.meetDeadlines(limit, t)
 	s.expireOrigins(limit)
+	s.expireReceipts(limit)
+	s.sweepPublishKeys()
 	s.dropped.RetainedExpired += s.retained.expire(s.messageNow(), limit)
 	return command.OK
 }

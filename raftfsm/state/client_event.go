@@ -59,24 +59,31 @@ func (s *Shard) announce(ss *session, kind, reason string, at int64, backlog int
 	if s.hidesKafkaGroups() && router.IsKafkaGroup(ss.key.ClientID) {
 		return
 	}
+	if at = max(cmp.Or(at, s.clock), ss.connectedAt); s.admitsEvent(backlog) {
+		s.originateEvent(ss.key, eventTopic(clientEventPrefix, ss.key.ClientID), eventPayload(ss, kind, reason, at), at)
+	}
+}
+
+// admitsEvent reports whether the originated messages leave space for an event, and otherwise counts its drop.
+func (s *Shard) admitsEvent(backlog int64) bool {
 	if s.origins.bytes >= backlog {
 		s.ledger.entered++
 		s.dropped.InboxFull++
-		return
 	}
-	at = max(cmp.Or(at, s.clock), ss.connectedAt)
-	m := command.Message{
-		Topic: eventTopic(ss.key.ClientID), Payload: eventPayload(ss, kind, reason, at), QoS: 1, PublishedAt: at,
-	}
+	return s.origins.bytes < backlog
+}
+
+func (s *Shard) originateEvent(client command.SessionKey, topic, payload []byte, at int64) {
+	m := command.Message{Topic: topic, Payload: payload, QoS: 1, PublishedAt: at}
 	s.lastOrigin++
 	m.ID = m.DeriveID(at, uint64(s.actingID()), s.lastOrigin)
 	msg := s.msgs.create(m.Append(make([]byte, 0, m.Size())), 0, nil)
-	s.addOrigin(&originated{seq: s.lastOrigin, key: ss.key, msg: msg, flags: command.ToInboxes})
+	s.addOrigin(&originated{seq: s.lastOrigin, key: client, msg: msg, flags: command.ToInboxes})
 }
 
 // eventTopic makes one topic level of any client id. Different ids get different levels.
-func eventTopic(client string) []byte {
-	topic := []byte(clientEventPrefix)
+func eventTopic(prefix, client string) []byte {
+	topic := []byte(prefix)
 	for rest := client; rest != ""; {
 		r, size := utf8.DecodeRuneInString(rest)
 		for _, c := range []byte(rest[:size]) {
@@ -87,8 +94,8 @@ func eventTopic(client string) []byte {
 			}
 		}
 		rest = rest[size:]
-		if len(topic) > len(clientEventPrefix)+maxEventLevel {
-			return fmt.Appendf([]byte(clientEventPrefix), "%%%%%x", sha256.Sum256([]byte(client)))
+		if len(topic) > len(prefix)+maxEventLevel {
+			return fmt.Appendf([]byte(prefix), "%%%%%x", sha256.Sum256([]byte(client)))
 		}
 	}
 	return topic
@@ -104,8 +111,8 @@ func escapedInTopic(r rune) bool {
 // eventPayload uses the field names of the event stream and of webhooks.
 func eventPayload(ss *session, kind, reason string, at int64) []byte {
 	b := appendJSONString([]byte(`{"type":`), kind)
-	b = time.UnixMilli(at).UTC().AppendFormat(append(b, `,"at":"`...), "2006-01-02T15:04:05.000Z")
-	b = appendJSONString(append(b, `","node":`...), ss.owner.key.node)
+	b = appendJSONTime(append(b, `,"at":`...), at)
+	b = appendJSONString(append(b, `,"node":`...), ss.owner.key.node)
 	b = appendJSONString(append(b, `,"client":`...), ss.key.ClientID)
 	b = strconv.AppendUint(append(b, `,"epoch":`...), ss.epoch, 10)
 	b = strconv.AppendUint(append(b, `,"incarnation":`...), ss.owner.key.incarnation, 10)
@@ -116,6 +123,10 @@ func eventPayload(ss *session, kind, reason string, at int64) []byte {
 		b = appendJSONString(append(b, `,"reason":`...), reason)
 	}
 	return append(b, '}')
+}
+
+func appendJSONTime(dst []byte, ms int64) []byte {
+	return time.UnixMilli(ms).UTC().AppendFormat(dst, `"2006-01-02T15:04:05.000Z"`)
 }
 
 // appendJSONString quotes a text. Bytes that are not UTF-8 become U+FFFD.
@@ -134,11 +145,11 @@ func appendJSONString(dst []byte, text string) []byte {
 	return append(dst, '"')
 }
 
-// shedsEvent reports whether a full queue drops a message because it is a client event, and counts it. The
-// policy refuse relies on publishers that can be turned away. An event has none, so the queue would grow with
+// shedsEvent reports whether a full queue drops a message because it is a client event or a receipt, and counts it.
+// The policy refuse relies on publishers that can be turned away. An event has none, so the queue would grow with
 // each connection.
 func (s *Shard) shedsEvent(refuses bool, m *command.Message) bool {
-	if !refuses || !bytes.HasPrefix(m.Topic, []byte(clientEventPrefix)) {
+	if !refuses || !bytes.HasPrefix(m.Topic, []byte(clientEventPrefix)) && !bytes.HasPrefix(m.Topic, []byte(receiptEventPrefix)) {
 		return false
 	}
 	s.dropped.InboxFull++

@@ -13,7 +13,8 @@ const (
 	authorFootprint    = 230
 	payloadFootprint   = 180
 	receiptFootprint   = 45
-	cleanFilterCopies  = 3 // of the text of a clean session's subscription
+	commandFootprint   = 190 // the receipt of a device command
+	cleanFilterCopies  = 3   // of the text of a clean session's subscription
 	logFootprint       = 500
 	segmentFootprint   = 90
 )
@@ -32,7 +33,7 @@ func (s *Shard) OtherFootprint() int64 {
 	}
 	// No operator can remove an author, so authors count only as long as there are as many retained topics.
 	authors := min(len(s.retained.authors.byKey), int(s.retained.count))
-	n := authors*authorFootprint + len(s.msgs.bodies.byID)*payloadFootprint + s.dedupIDs*dedupIDBytes
+	n := authors*authorFootprint + len(s.msgs.bodies.byID)*payloadFootprint + s.dedupIDs*dedupIDBytes + s.commands.footprint
 	n += (s.subscriptions-int(s.footprint.subscriptions))*cleanSubFootprint + int(s.footprint.cleanFilterBytes)*cleanFilterCopies
 	for _, words := range s.receipts {
 		n += len(words) * receiptFootprint

@@ -39,7 +39,7 @@ func (s *Shard) applyImport(c *command.Import) command.Result {
 	r := s.checkImport(c)
 	switch {
 	case r.Code == command.Occupied && c.Mode != command.ImportDryRun:
-		s.addReceipt(c)
+		s.markImported(c)
 	case r.Code != command.OK || c.Mode != command.ImportStore:
 	case c.Retained:
 		r.Code = s.importRetained(c, large)
@@ -106,7 +106,7 @@ func (s *Shard) importRetained(c *command.Import, large *body) command.ResultCod
 		return command.Full
 	}
 	s.retained.set(t, m.Topic, nil, msg, &s.meta)
-	s.addReceipt(c)
+	s.markImported(c)
 	return command.OK
 }
 
@@ -121,7 +121,7 @@ func (s *Shard) createImported(im *command.ImportedMessage, large *body) (*comma
 
 // importSession creates an offline session with its subscriptions, which ask for no retained messages.
 func (s *Shard) importSession(c *command.Import) *session {
-	s.addReceipt(c)
+	s.markImported(c)
 	ss := s.newSession(s.makeTenant(c.Key.Tenant), c.Key.ClientID, true)
 	s.lastEpoch++
 	ss.epoch, ss.expiryS = s.lastEpoch, c.ExpiryS
@@ -160,9 +160,11 @@ func (ss *session) importMessages(s *Shard, c *command.Import, large *body) comm
 			break
 		}
 		m, msg := s.createImported(im, large)
-		if im.State == command.ImportedInbound {
+		switch {
+		case m.Command: // its receipt is not imported, and may say that it will never be sent
+		case im.State == command.ImportedInbound:
 			ss.importInbound(s, inbound{pid: im.PacketID, msg: msg, fingerprint: im.Fingerprint})
-		} else {
+		default:
 			ss.importEntry(s, im, m, msg)
 		}
 		s.msgs.release(msg)

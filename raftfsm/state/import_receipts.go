@@ -34,7 +34,7 @@ func (s *Shard) hasReceipt(c *command.Import) bool {
 	return s.receipts[c.Key.Tenant][word]&bit != 0
 }
 
-func (s *Shard) addReceipt(c *command.Import) {
+func (s *Shard) markImported(c *command.Import) {
 	word, bit := receiptOf(c)
 	s.storeReceipts(c.Key.Tenant, word, s.receipts[c.Key.Tenant][word]|bit)
 }

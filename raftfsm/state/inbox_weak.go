@@ -44,16 +44,6 @@ func (ss *session) noteWeak(s *Shard, seq uint64, source uint32) {
 	s.fx.weak[ss], ss.box.weakEnd = n, n.End
 }
 
-// WeakEnd returns Page.WeakEnd for a session's queue.
-func (s *Shard) WeakEnd(key command.SessionKey) uint64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if ss := s.find(key); ss != nil && ss.box != nil {
-		return ss.box.weakEnd
-	}
-	return 0
-}
-
 // WeakEntries returns the number and the size of the weak entries in a session's queue.
 func (s *Shard) WeakEntries(key command.SessionKey) (count, bytes uint64) {
 	s.mu.RLock()

@@ -72,7 +72,7 @@ func (s *Shard) Blank() bool {
 }
 
 func (s *Shard) blank() bool {
-	return s.sessions.n == 0 && s.shares.n == 0 && s.streams.n == 0 && s.retained.count == 0 && s.origins.live == 0
+	return s.sessions.n == 0 && s.shares.n == 0 && s.streams.n == 0 && s.retained.count == 0 && s.origins.live == 0 && s.commands.all.n == 0
 }
 
 // ContentDigest is a hash of what a backup brings back: everything but lanes, authors and the meta record.

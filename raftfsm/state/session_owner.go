@@ -65,6 +65,7 @@ func (ss *session) afterLoad(s *Shard) error {
 
 // afterRestore ends the connection, as the loss of its node would, and raises the epoch.
 func (ss *session) afterRestore(s *Shard, c *command.Restore, pause int64) {
+	ss.doubtCommands(s)
 	s.announceEnd(ss, reasonNodeLost, c.At) // with the epoch under which it connected
 	s.lastEpoch++
 	ss.epoch, ss.token = s.lastEpoch, 0
@@ -96,6 +97,7 @@ func (ss *session) afterRecovery(s *Shard) {
 	ss.epoch = s.lastEpoch
 	ss.markDirty(s)
 	ss.rewindSN(s)
+	ss.doubtCommands(s)
 	ss.settleForRecovery(s)
 	for _, u := range ss.subs {
 		if u.shared {
@@ -122,12 +124,13 @@ func (ss *session) describe(s *Shard, f *Filling) {
 // onExpiry handles one expired entry that is live and queued. One that was perhaps
 // sent stays: its delivery ends as it began (v5:MQTT-4.3.3-7, v5:MQTT-4.4.0-1), and who
 // sends it knows whether it was sent. Older rules ended it, and told the client at
-// QoS 2 to release a packet id.
+// QoS 2 to release a packet id. A device command expires in any case.
 func (ss *session) onExpiry(s *Shard, seq uint64, t *tick) int {
-	perhaps := seq <= ss.box.perhapsSent(ss)
-	if perhaps && t.Rules >= 2 || ss.returnExpired(s, seq) {
+	perhaps, r := seq <= ss.box.perhapsSent(ss), ss.pendingCommand(seq)
+	if perhaps && t.Rules >= 2 && r == nil || ss.returnExpired(s, seq) {
 		return 1
 	}
+	ss.dropCommand(s, r, reasonExpired)
 	s.dropped.Expired++
 	ss.lost(s).Expired++
 	ss.witnessEntry(s, FateExpired, seq)

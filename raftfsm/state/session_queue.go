@@ -73,6 +73,7 @@ func (ss *session) dropOldest(s *Shard) bool {
 	}
 	if e, ok := s.queues.first(&ss.queue, max(b.dropFrom, unsent), inLog); ok {
 		ss.witnessEntry(s, FateInboxFull, e.seq)
+		ss.dropCommand(s, ss.pendingCommand(e.seq), reasonOverflow)
 		b.dropFrom = e.seq + 1
 		return ss.discard(s, e.seq)
 	}

@@ -36,6 +36,7 @@ type Shard struct {
 	replaced replacedConns
 	opened   openedRing
 	receipts map[string]receipts // by tenant
+	commands receiptStore
 	skipWork skipWork
 	logs     broadcasts
 	shares   *ordered[*share]
@@ -62,6 +63,7 @@ type Shard struct {
 	changed  bool
 
 	expiredAt int64 // the clock at the last Tick
+	keysSwept int64 // see sweepPublishKeys
 	// releasing means that the last Tick has left due delayed messages. No result depends on it.
 	releasing bool
 	tickItems int // how many things of a kind one Tick handles

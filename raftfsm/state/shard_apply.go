@@ -180,6 +180,8 @@ func (s *Shard) applyExtension(index uint64, c *command.Command) error {
 		return full(w, index, &command.Queue{}, c.Payload, s.applyQueue)
 	case command.KindAnswer:
 		return plain(w, &command.Answer{}, c.Payload, s.applyAnswer)
+	case command.KindDeviceCommand:
+		return full(w, 0, &command.DeviceCommand{}, c.Payload, s.applyDeviceCommand)
 	case command.KindImport:
 		return full(w, 0, &command.Import{}, c.Payload, s.applyImport)
 	case command.KindSetCursor:

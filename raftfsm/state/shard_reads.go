@@ -29,7 +29,7 @@ func (s *Shard) NextDue() int64 {
 		entries = s.expiredAt + delayedRetry
 	}
 	others := s.onClock(earliest(earliest(s.logs.expiry, s.origins.expiry), s.retained.nextExpiry()))
-	for _, t := range [...]int64{s.timers.first(), entries, others} {
+	for _, t := range [...]int64{s.timers.first(), entries, others, s.onClock(s.receiptsDue())} {
 		due = earliest(due, t)
 	}
 	return due
@@ -264,6 +264,7 @@ func (s *Shard) Stats() Stats {
 		Originated: s.origins.live, Inbound: s.inboundCount, Dropped: s.dropped, SessionsExpired: s.sessionsExpired,
 		HotBytes: s.msgs.hotBytes, HotMessages: int64(s.queues.hotEntries), DirtyBytes: s.dirtyBytes, Sleeping: s.sleepers,
 		BroadcastEntries: s.logs.set.Entries(), StreamMessages: streamed, StreamBytes: streamedBytes,
+		Receipts: s.commands.all.n,
 	}
 	for _, o := range s.owners {
 		st.Connected += len(o.sessions)

@@ -3,7 +3,10 @@ package state
 import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
 // The states of an inbox entry.
-const Queued, Received = command.DeliveryQueued, command.DeliveryReceived //nolint:revive // package command documents both
+const (
+	Queued   = command.DeliveryQueued
+	Received = command.DeliveryReceived
+)
 
 // Delivery is one inbox entry.
 type Delivery = command.Delivery
@@ -159,6 +162,8 @@ type Stats struct {
 	Sleeping int
 	// BroadcastEntries counts the entries of broadcast logs. InboxMessages counts each once for every session.
 	BroadcastEntries int
+	// Receipts counts those of device commands, pending or final.
+	Receipts int
 	// Of this replica alone:
 	HotBytes, HotMessages, DirtyBytes int64
 }

@@ -91,6 +91,7 @@ func withIndex(results []byte, index uint64) []byte {
 // ended, so it causes no effect, originates nothing and counts nothing. It reads no inbox.
 func (s *Shard) dropForeign() {
 	s.removeLeftovers(len(s.leftovers)) // after a recovery, the new range may include their keys again
+	s.dropForeignReceipts()
 	dropped, full := s.dropped, len(s.fx.full)
 	for _, sh := range s.shares.extract(func(sh *share) bool { return !s.answersFor(sh.key) }) {
 		sh.forget(s) // the other half keeps it, so its partitions stay open

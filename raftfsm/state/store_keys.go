@@ -35,6 +35,8 @@ const (
 	keyReplaced = 'J' // tenant 0 client epoch: node and incarnation of a connection that may still be open
 	keyOpened   = 'o' // position: hashes of client and node, epoch, clock, age, node's clock
 	keyReceipt  = 'i' // tenant 0 source index: 64 entries of an import, a bit each
+	keyCommand  = 'c' // slot tenant 0 client 0 ID: the receipt of a device command; from format 18
+	keyPublish  = 'k' // hour hash: an idempotency key; from format 18
 	keySwept    = 'Z' // sid: a deleted queue whose entries are still stored
 	keyEntry    = 'I' // sid seq: contains the message if it is its only holder
 	keyExpiry   = 'X' // unix-ms sid seq: an entry that expires
@@ -85,6 +87,8 @@ var recordTypes = []recordType{
 	{keyReplaced, "replaced connection", inSplit, (*Shard).loadReplaced},
 	{keyOpened, "recent connection", inSplit, (*Shard).loadOpened},
 	{keyReceipt, "import receipts", inBackup, (*Shard).loadReceipts},
+	{keyCommand, "receipt", inBackup, (*Shard).loadReceipt},
+	{keyPublish, "idempotency key", inBackup, nil},
 	{keySwept, "swept inbox", inBackup, (*Shard).loadSwept},
 	{keyEntry, "queue entry", inBackup, nil},
 	{keyLinked, "link of a job", inBackup, nil},

@@ -153,7 +153,7 @@ func (s *Shard) resetRecords() {
 	s.sources = make(map[uint32]*source)
 	s.origins, s.ancestors, s.leftovers = originList{}, nil, nil
 	s.replaced, s.opened = replacedConns{}, openedRing{}
-	s.receipts = map[string]receipts{}
+	s.receipts, s.commands, s.keysSwept = map[string]receipts{}, newReceiptStore(), 0
 	s.msgs = newMessageStore(&s.storage, &s.lastMsg)
 	s.queues = newQueueStore(&s.msgs)
 	s.retained = retainedStore{storage: &s.storage, msgs: &s.msgs, authors: newAuthors(), authorLimits: s.retained.authorLimits}

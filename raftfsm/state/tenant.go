@@ -35,6 +35,8 @@ type tenant struct {
 	cursors    map[*sub]string
 	suspended  map[*sub]int64             // see sub.suspendedAt
 	withheld   map[*session][]withholding // see session.withheld
+	commands   map[*session][]*receipt    // see session.pendingCommands
+	receipts   int                        // pending and final
 	// leftSessions and leftRoutes count the leftovers of a cut in sessions and routes. See Shard.leftovers.
 	leftSessions, leftRoutes int
 
@@ -148,7 +150,7 @@ func (s *Shard) makeTenant(name string) *tenant {
 }
 
 // Usage is what a tenant has in a shard. It follows from the state, and is no part of it. InboxBytes
-// includes streams, the queues of shares, the QoS 2 messages that wait for their PUBREL, and MQTT-SN topic IDs.
+// includes streams, the queues of shares, the QoS 2 messages that wait for their PUBREL, MQTT-SN topic IDs and receipts.
 type Usage struct {
 	Connections, Sessions, Subscriptions, Shares, InboxBytes, Retained, RetainedBytes uint64
 }
@@ -187,7 +189,7 @@ func (s *Shard) Tenants() (ids []string) {
 		ids = append(ids, id)
 	}
 	for id, t := range s.tenants {
-		if s.receipts[id] == nil && t.sessionCount()+len(t.shares)+len(t.streams)+t.retained.n > 0 {
+		if s.receipts[id] == nil && t.sessionCount()+len(t.shares)+len(t.streams)+t.retained.n+t.receipts > 0 {
 			ids = append(ids, id)
 		}
 	}
@@ -205,7 +207,7 @@ func (s *Shard) applyDropTenant(c *command.DropTenant) command.ResultCode {
 	}
 	s.dropReceipts(c.ID, func(uint64) bool { return true })
 	t := s.tenantOf(c.ID)
-	if t == nil {
+	if t == nil || !s.forgetReceiptsOf(t) { // first, or the end of a session would publish them
 		return command.OK
 	}
 	for _, sh := range firstOf(t, s.shares, nil) {

@@ -3,13 +3,18 @@ package admin
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"unicode/utf8"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/gateway"
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/internal/lib/tracecontext"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
@@ -25,15 +30,14 @@ import (
 // behind this one. The returned function waits for the commit, as a PUBACK does. It gives a refusal for a
 // message that a client could not publish either.
 func (ad *Admin) BeginPublish(ctx context.Context, m *view.Message) func() (view.Published, error) {
+	once := onceOf(ctx, m)
 	limits := ad.tenantLimits(ctx)
 	msg, err := ad.newTracedMessage(ctx, &limits, m)
 	if _, unsupported := router.PublishTarget([]byte(m.Topic)); unsupported != nil {
 		ad.server.LogRefusedPublish(view.TenantOf(ctx), "", m.Topic, unsupported)
 	}
-	if err == nil && ad.Cfg.Session.RefuseControlCharacters {
-		if found := mqtt.CheckControlCharacters(msg.Topic, msg.Props); found != nil {
-			err = view.Refuse(view.CodeInvalid, "topic %q: %v, and limits.refuse_control_characters is true", m.Topic, found)
-		}
+	if err == nil {
+		err = ad.checkControlCharacters(msg)
 	}
 	if err == nil && router.IsDelayed(msg.Topic) {
 		err = ad.prepareDelayed(ctx, msg.Topic)
@@ -44,14 +48,48 @@ func (ad *Admin) BeginPublish(ctx context.Context, m *view.Message) func() (view
 	if err != nil {
 		return func() (view.Published, error) { return view.Published{}, err }
 	}
-	wait := ad.begin(ctx, msg)
+	wait := ad.beginOnce(ctx, msg, once)
 	return func() (view.Published, error) {
 		out, err := wait()
-		if err == nil {
-			out.ID = cmp.Or(m.Properties.User[terms.ID], msg.ID.String())
+		id := msg.ID
+		switch {
+		case err != nil:
+			return out, err
+		case once != nil && once.Conflict:
+			return view.Published{}, view.Refuse(view.CodeInvalid,
+				"this Idempotency-Key was already used for a different message on this topic: use a new key for each request")
+		case once != nil && once.FirstAt != 0:
+			id, out.Replayed = once.MessageID(once.FirstAt), true
 		}
-		return out, err
+		out.ID = cmp.Or(m.Properties.User[terms.ID], id.String())
+		return out, nil
 	}
+}
+
+// StoresIdempotencyKeys reports whether BeginPublish may be called with view.Message.IdempotencyKey.
+func (ad *Admin) StoresIdempotencyKeys() bool {
+	return ad.groups.View().FeatureLevel >= local.FeatureCommands
+}
+
+// onceOf returns the idempotency key of a message, or nil. Its content leaves out the trace context, which differs
+// between attempts.
+func onceOf(ctx context.Context, m *view.Message) *gateway.Once {
+	if m.IdempotencyKey == "" {
+		return nil
+	}
+	key := sha256.Sum256([]byte(view.TenantOf(ctx) + "\x00" + m.Topic + "\x00" + m.IdempotencyKey))
+	content, _ := json.Marshal(m) // it has only strings and numbers
+	return &gateway.Once{Key: command.PublishKey{Hash: [16]byte(key[:]), Content: xxhash.Sum64(content)}}
+}
+
+func (ad *Admin) checkControlCharacters(m *command.Message) error {
+	if !ad.Cfg.Session.RefuseControlCharacters {
+		return nil
+	}
+	if found := mqtt.CheckControlCharacters(m.Topic, m.Props); found != nil {
+		return view.Refuse(view.CodeInvalid, "topic %q: %v, and limits.refuse_control_characters is true", m.Topic, found)
+	}
+	return nil
 }
 
 // tenantLimits returns the limits for the clients of the tenant in ctx.
@@ -64,13 +102,21 @@ func (ad *Admin) tenantLimits(ctx context.Context) session.Limits {
 }
 
 func (ad *Admin) begin(ctx context.Context, m *command.Message) func() (view.Published, error) {
+	return ad.beginOnce(ctx, m, nil)
+}
+
+func (ad *Admin) beginOnce(ctx context.Context, m *command.Message, once *gateway.Once) func() (view.Published, error) {
 	if len(ad.groups.Lanes()) == 0 {
 		return func() (view.Published, error) { return view.Published{}, local.ErrNoLeader }
 	}
 	m.PublishedAt = ad.Now()
 	m.ID = ad.gateway.NewID(m.PublishedAt)
+	publisher := session.Publisher(ad.gateway)
+	if once != nil {
+		m.ID, publisher = once.MessageID(m.PublishedAt), ad.gateway.WithKey(once)
+	}
 	ch := make(chan session.Outcome, 1)
-	ad.server.SpanPublisher(ad.gateway).Publish(ctx, view.TenantOf(ctx), m, func(o session.Outcome) { ch <- o })
+	ad.server.SpanPublisher(publisher).Publish(ctx, view.TenantOf(ctx), m, func(o session.Outcome) { ch <- o })
 	return func() (view.Published, error) {
 		select {
 		case o := <-ch:

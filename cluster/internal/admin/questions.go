@@ -16,6 +16,7 @@ func (ad *Admin) Register(q *wire.Questions) {
 	q.Handle(wire.AskPurgeMessage, ad.answerChangeSession)
 	q.Handle(wire.AskPlanRemoval, answerWithJSON(ad, ad.answerPlanRemoval))
 	q.Handle(wire.AskPlanPurge, ad.answerPlanPurge)
+	q.Handle(wire.AskReceipts, answerWithJSON(ad, ad.answerReceipts))
 	q.Handle(wire.AskShares, ad.answerShares)
 	q.Handle(wire.AskDebug, func(ctx context.Context, _ *wire.Dec) ([]byte, error) { return ad.answerDebug(ctx) })
 	q.Handle(wire.AskEvents, func(ctx context.Context, d *wire.Dec) ([]byte, error) { return ad.answerEvents(ctx, d.B) })

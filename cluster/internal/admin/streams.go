@@ -69,13 +69,13 @@ func (ad *Admin) checkStream(in *view.NewStream) error {
 	if err := cmp.Or(checkStreamName(in.Name), ad.checkFilter(in.Filter)); err != nil {
 		return err
 	}
-	switch first, rest, _ := strings.Cut(in.Filter, "/"); {
+	switch first, _, _ := strings.Cut(in.Filter, "/"); {
 	case in.Partitions < 1 || in.Partitions > router.MaxPartitions:
 		return view.Refuse(view.CodeInvalid, "a stream has 1 to %d partitions", router.MaxPartitions)
 	case slices.Contains([]string{"$share", router.QueueShare, "$stream", router.DelayedStream}, first):
 		return view.Refuse(view.CodeInvalid, "the filter of a stream cannot start with %s: use a plain topic filter", first)
-	case first == "$SYS" && !strings.HasPrefix(rest, "clients/"):
-		return view.Refuse(view.CodeInvalid, "of the $SYS topics, a stream can store only those below $SYS/clients/")
+	case router.UnstoredSysFilter(in.Filter) != nil:
+		return view.Refuse(view.CodeInvalid, "%v", router.UnstoredSysFilter(in.Filter))
 	}
 	if err := router.UnsupportedFilter(in.Filter); err != nil {
 		return view.Refuse(view.CodeInvalid, "filter %q: %v", in.Filter, err)

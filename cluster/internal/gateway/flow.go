@@ -101,7 +101,7 @@ func (g *publishGate) Publish(ctx context.Context, tenant string, m *command.Mes
 		m.Order = command.NewOrder(m.Epoch, g.viaShard)
 	}
 	if g.flow.Hold() {
-		g.gw.publish(ctx, g.flow, tenant, m, done)
+		g.gw.publish(ctx, g.flow, nil, tenant, m, done)
 	} else { // the client's next connection may have published already
 		g.gw.reportOutcome(tenant, m, done)(session.Outcome{Err: session.ErrStale, Reason: "taken_over"})
 	}

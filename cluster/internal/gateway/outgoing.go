@@ -24,6 +24,7 @@ type outgoing struct {
 	raw []byte
 	// routedAt is set in the copy of a sender that forwards a QoS 0 message.
 	routedAt msgtime.Stamp
+	once     *Once // nil without an idempotency key
 
 	// The other fields are for originated messages.
 	origin    command.OriginKey
@@ -120,7 +121,13 @@ func (q *queuedMessage) prepareStore(ctx context.Context) (err error) {
 func (q *queuedMessage) Store(path publish.Path, done func(publish.Stored)) {
 	l, cmd := q.topicLane(), q.StoreCommand(path)
 	cmd.Message, cmd.Origin = q.toStore, q.origin
+	if q.once != nil {
+		cmd.Key = &q.once.Key
+	}
 	applied := func(res command.Result, _ uint64, err error) {
+		if q.once != nil {
+			res.Code = q.once.note(&res)
+		}
 		stored := publish.Stored{Path: path, Slots: q.routing.Slots(l.Shard), Code: res.Code}
 		if res.By != nil && !local.Planted("retained-skips-both-halves") {
 			stored.Slots = res.By.Slots // after a split only the topic's half has queued the message

@@ -17,15 +17,20 @@ import (
 // Publish implements session.Publisher. It checks the limits, waits for the routing lease, and starts the message on
 // the path that publish.NewPlan selects. done may be nil for QoS 0. Every path ends in publishReport.
 func (gw *Gateway) Publish(ctx context.Context, tenant string, m *command.Message, done func(session.Outcome)) {
-	if m.QoS > 0 && gw.lacksSpace(ctx, tenant, m) { // only a connection can wait for space
+	gw.publishOnce(ctx, nil, tenant, m, done)
+}
+
+// publishOnce is Publish for a message that may have an idempotency key.
+func (gw *Gateway) publishOnce(ctx context.Context, once *Once, tenant string, m *command.Message, done func(session.Outcome)) {
+	if (m.QoS > 0 || once != nil) && gw.lacksSpace(ctx, tenant, m) { // only a connection can wait for space
 		gw.reportOutcome(tenant, m, done)(session.Outcome{Code: mqtt.QuotaExceeded, Reason: local.DropDiskLow})
 		return
 	}
-	gw.publish(ctx, nil, tenant, m, done)
+	gw.publish(ctx, nil, once, tenant, m, done)
 }
 
 // publish is Publish for a message that may belong to the flow of a connection.
-func (gw *Gateway) publish(ctx context.Context, flow *publish.Flow, tenant string, m *command.Message, caller func(session.Outcome)) {
+func (gw *Gateway) publish(ctx context.Context, flow *publish.Flow, once *Once, tenant string, m *command.Message, caller func(session.Outcome)) {
 	report := gw.reportOutcome(tenant, m, caller)
 	m, v := gw.checkLimits(ctx, tenant, m) // this may wait, so the lease is checked after it
 	if v.Refused(report) {
@@ -41,7 +46,7 @@ func (gw *Gateway) publish(ctx context.Context, flow *publish.Flow, tenant strin
 	if !local.Planted("lease-unchecked-after-pause") {
 		err = gw.awaitRouting(ctx)
 	}
-	o := outgoing{gw: gw}
+	o := outgoing{gw: gw, once: once}
 	if err == nil {
 		o.subscribers, err = gw.keyed.admit(ctx, tenant, m)
 	}
@@ -64,7 +69,7 @@ func (gw *Gateway) publish(ctx context.Context, flow *publish.Flow, tenant strin
 	}
 	lim := publish.Limits{
 		NoRetain: v.Unstored || router.IsDelayed(m.Topic), DiskLow: gw.limits.DiskLow(),
-		QueueQoS0: gw.queuesQoS0(tenant, m, o.match), NoStreams: gw.skipsStreams(tenant, m, o.match),
+		QueueQoS0: gw.queuesQoS0(tenant, m, o.match), NoStreams: gw.skipsStreams(tenant, m, o.match), Keyed: once != nil,
 	}
 	if refused := gw.admitDelayed(tenant, m, o.match); refused != nil {
 		done(*refused)

@@ -91,6 +91,9 @@ func (gw *Gateway) Ack(ref command.SessionRef, a session.Ack, done func(error)) 
 		}
 		gw.resizeMember(l, ref, len(a.Done))
 	}
+	if len(a.Commands) > 0 { // a backend may be waiting for the receipt
+		delay = lane.ShareAckDelay
+	}
 	if len(a.Denied) > 0 {
 		giveBack(l, ref, a.Denied)
 		a.Done = slices.DeleteFunc(slices.Clone(a.Done), func(seq uint64) bool { return slices.Contains(a.Denied, seq) })

@@ -127,8 +127,11 @@ func (gw *Gateway) Resume(id uint32, mach *state.Shard) {
 	for _, ref := range over {
 		gw.kick(ref, mqtt.SessionTakenOver)
 	}
+	for _, e := range mach.QueueEnds(gw.NodeID) { // only this tells a clean session that it has an inbox
+		gw.wake(e.Ref, command.WeakNotice{End: e.WeakEnd}, true)
+	}
 	for _, ref := range refs {
-		gw.wake(ref, command.WeakNotice{End: mach.WeakEnd(ref.SessionKey)}, true)
+		gw.server.Wake(ref.SessionKey, ref.Epoch)
 	}
 }
 

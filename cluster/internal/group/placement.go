@@ -29,7 +29,8 @@ const (
 
 // keepReplicas makes the group follow its placement until the leadership ends.
 func (l *Lead) keepReplicas(ctx context.Context) {
-	for local.Sleep(ctx, tick.Until(dutyEvery)) == nil {
+	// A new leader first needs a whole period to hear from its followers.
+	for pause := dutyEvery; local.Sleep(ctx, pause) == nil; pause = tick.Until(dutyEvery) {
 		if err := l.replicaStep(ctx); err != nil && ctx.Err() == nil {
 			l.gs.Log.Debug("replicas do not match the placement yet", zap.Uint32("group", l.Shard), zap.Error(err))
 		}

@@ -24,6 +24,8 @@ const (
 	FeatureReservedQueues = 26
 	// FeatureMessageOrder lets a QoS 0 message carry Message.Order, which an older replica would lose when it encodes the message.
 	FeatureMessageOrder = 26
+	// FeatureCommands adds device commands with receipts, and lets shards store the idempotency keys of publishes.
+	FeatureCommands = 26
 )
 
 // The features that a backup, or a data directory under recovery, may lack. raftfsm/state/legacy.go has the old rules of

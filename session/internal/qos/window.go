@@ -28,6 +28,8 @@ type Delivery struct {
 	Seq   uint64 // inbox sequence; 0 for a connection-scoped delivery
 	QoS   byte   // 1 or 2
 	State State
+	// Command reports whether MarkCommand was called for it.
+	Command bool
 }
 
 // Window holds what one connection was sent and has not acknowledged: inbox
@@ -109,6 +111,12 @@ func (w *Window) Send(seq uint64, qos byte) (pid uint16, err error) {
 	}
 	return w.admit(seq, pack(qos, Sent))
 }
+
+// commandBit is the mark of MarkCommand in the byte of a flight.
+const commandBit = 0x08
+
+// MarkCommand notes that a QoS 1 delivery that Send has admitted is a device command.
+func (w *Window) MarkCommand(seq uint64) { w.inbox.set(seq, w.inbox.at(seq)|commandBit) }
 
 // Resume admits the inbox delivery seq in state Received: the client had it in
 // an earlier connection, and is owed the PUBREL of the returned packet id. It
@@ -262,7 +270,7 @@ func (w *Window) find(pid uint16) (f *flight, seq uint64, ok bool) {
 
 func (w *Window) delivery(f *flight, seq uint64) Delivery {
 	b := f.at(seq)
-	d := Delivery{QoS: b >> 4, State: State(b & 0x0f)}
+	d := Delivery{QoS: b >> 4, State: State(b & (commandBit - 1)), Command: b&commandBit != 0}
 	if f == &w.inbox {
 		d.Seq = seq
 	}

@@ -45,6 +45,8 @@ type Limits struct {
 	DiskLow bool
 	// QueueQoS0 is the setting inbox.qos0_offline, unless the session queues have no space.
 	QueueQoS0 bool
+	// Keyed means that the message has an idempotency key, which the shard of its topic must check first.
+	Keyed bool
 }
 
 // Plan holds the decisions about a message that are made before it starts. It never changes.
@@ -67,7 +69,7 @@ func NewPlan(from Source, m *command.Message, flags command.PublishFlags, lim Li
 		p.path = Direct
 	case flags&command.HandOver != 0: // the shard has chosen, so that all its leaders use the same path
 		p.path = Relay
-	case relays && retained:
+	case relays && retained, lim.Keyed:
 		p.path = Relay
 	case retained:
 		p.path = StoreFirst

@@ -19,6 +19,7 @@ type pendingAck struct {
 	sentTo   uint64
 	done     []uint64
 	received []uint64
+	commands []command.CommandOutcome
 	dones    []func(error)
 	progress bool
 }
@@ -59,8 +60,9 @@ func (l *Lane) AckMember(ref command.SessionRef, ack session.Ack, window int, de
 	a.sentTo, a.progress = max(a.sentTo, sentTo), a.progress || ack.Progress
 	a.done = append(a.done, done...)
 	a.received = append(a.received, received...)
-	l.ackCount += len(done) + len(received)
-	b.ackBytes += 12 * (len(done) + len(received))
+	a.commands = append(a.commands, ack.Commands...)
+	l.ackCount += len(done) + len(received) + len(ack.Commands)
+	b.ackBytes += 12*(len(done)+len(received)) + 32*len(ack.Commands)
 	notify := l.ackCount >= ackMax
 	if cb != nil {
 		a.dones = append(a.dones, cb)
@@ -90,6 +92,7 @@ func SealBatch(h command.BatchHeader, b *Batch) []byte {
 	b.ackOrder = make([]*pendingAck, 0, len(b.acks))
 	for ref, a := range b.acks {
 		cmd := command.Ack{Ref: ref, SentTo: a.sentTo, Done: toRanges(a.done), Received: toRanges(a.received), Progress: a.progress}
+		cmd.Commands = a.commands
 		acks = command.AppendAck(acks, &cmd)
 		b.ackOrder = append(b.ackOrder, a)
 	}

@@ -135,6 +135,7 @@ func (a *pendingAck) copies(n int) []*pendingAck {
 	for i := range out {
 		out[i] = &pendingAck{
 			sentTo: a.sentTo, done: slices.Clone(a.done), received: slices.Clone(a.received), dones: slices.Clone(joined),
+			commands: slices.Clone(a.commands),
 			progress: a.progress,
 		}
 	}

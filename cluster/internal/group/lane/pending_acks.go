@@ -16,7 +16,9 @@ func (l *Lane) PendingAcks(ref command.SessionRef) (acks []command.Ack) {
 	l.Mu.Lock()
 	for _, b := range l.batchesLocked() {
 		if a := b.acks[ref]; a != nil {
-			acks = append(acks, command.Ack{Ref: ref, SentTo: a.sentTo, Done: ranges(a.done), Received: ranges(a.received)})
+			acks = append(acks, command.Ack{
+				Ref: ref, SentTo: a.sentTo, Done: ranges(a.done), Received: ranges(a.received), Commands: slices.Clone(a.commands),
+			})
 		}
 	}
 	heirs := l.heirs

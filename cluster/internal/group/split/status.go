@@ -26,7 +26,7 @@ const (
 // Size is what determines the cost of splitting a shard.
 type Size struct {
 	Sessions int `json:"sessions"`
-	// Records is the larger of the sessions and the subscriptions, plus the retained messages.
+	// Records is the larger of the sessions and the subscriptions, plus the retained messages and the receipts.
 	Records int `json:"records"`
 	// Bytes estimates the copy.
 	Bytes int64 `json:"bytes"`
@@ -160,5 +160,5 @@ func sizeOf(t *group.Tenure) Size {
 	if stored, err := t.Group.StateBytes(); err == nil {
 		bytes = min(bytes, stored*compression+unflushedBytes)
 	}
-	return Size{Sessions: st.Sessions, Records: max(st.Sessions, st.Subscriptions) + st.RetainedMessages, Bytes: bytes}
+	return Size{Sessions: st.Sessions, Records: max(st.Sessions, st.Subscriptions) + st.RetainedMessages + st.Receipts, Bytes: bytes}
 }

@@ -53,6 +53,8 @@ const (
 	// keyBroadcastThreshold is command.ShardSettings.BroadcastThreshold. No configuration file has it.
 	keyBroadcastThreshold = "inbox.broadcast_threshold"
 
+	keyCommandKeepS = "commands.keep_s" // no configuration file has it
+
 	// The limits on delayed messages. No configuration file has them.
 	keyDelayedMessages = "delayed.max_messages"
 	keyDelayedBytes    = "delayed.max_bytes"
@@ -167,6 +169,9 @@ func settingsAt(level uint32, value func(key string) string) command.ShardSettin
 			s.DropOldestMessages = cmp.Or(s.InboxMaxMessages, command.DefaultDropOldestMessages)
 			s.DropOldestBytes = cmp.Or(s.InboxMaxBytes, command.DefaultDropOldestBytes)
 		}
+	}
+	if keep, _ := strconv.ParseUint(value(keyCommandKeepS), 10, 32); level >= local.FeatureCommands {
+		s.CommandKeepS = uint32(keep)
 	}
 	if value(keyKeptOverflow) == command.OverflowDropOldest.String() {
 		s.KeptOverflow = command.OverflowDropOldest

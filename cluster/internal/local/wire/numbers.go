@@ -109,6 +109,7 @@ const (
 
 	AskChangeSession byte = 160 // a connection and a subscribe, unsubscribe or purge: the result, after the commit
 	AskPlanPurge     byte = 161 // a shard, a session, a position: the next entries of its inbox to purge
+	AskReceipts      byte = 162 // a shard, a client, an ID: the receipts of its device commands from that ID on (feature level 26)
 	AskPurgeMessage  byte = 169 // as AskChangeSession, for the purge of one entry
 
 	// The state of another node.
