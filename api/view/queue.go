@@ -18,7 +18,7 @@ type QueueOptions struct {
 	DeadLetterRejected bool   `json:"dead_letter_rejected,omitempty" doc:"Keep a message as a dead letter if its member answers with an error code."`
 	RefuseQoS0         bool   `json:"refuse_qos0,omitempty" doc:"Refuse subscriptions with QoS 0."`
 
-	ExplicitAck     bool   `json:"explicit_ack,omitempty" doc:"Workers finish a job with an answer instead of its PUBACK, and the default prefetch is 1. It cannot be changed."`
+	ExplicitAck     bool   `json:"explicit_ack,omitempty" doc:"Workers finish a job with an answer instead of its PUBACK, and the default prefetch is 1. It cannot be turned off."`
 	OrderKey        string `json:"order_key,omitempty" maxLength:"256" doc:"With explicit_ack: topic, or the topic levels that form a job's key, such as 2 or 2,3. A key has one job in flight. It cannot be changed."`
 	DeadLetterQueue string `json:"dead_letter_queue,omitempty" maxLength:"65535" doc:"Name of the queue that takes the dead letters. Its filter must be $dead/NAME/#, with the name of this queue."`
 }
@@ -64,6 +64,7 @@ type QueueChange struct {
 	RetryDelayS        *uint32 `json:"retry_delay_s,omitempty" maximum:"4294967295" doc:"0 restores the default."`
 	DeadLetterRejected *bool   `json:"dead_letter_rejected,omitempty"`
 	RefuseQoS0         *bool   `json:"refuse_qos0,omitempty"`
+	ExplicitAck        *bool   `json:"explicit_ack,omitempty" doc:"True changes a queue without members to explicit answers, and keeps its jobs and dead letters. It cannot be undone."`
 	DeadLetterQueue    *string `json:"dead_letter_queue,omitempty" maxLength:"65535" doc:"An empty name keeps new dead letters with this queue."`
 
 	Reserve bool `json:"reserve,omitempty" doc:"Make a queue from before feature level 26 need an ACL rule for its name, as a new one does."`

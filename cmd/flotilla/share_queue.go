@@ -27,7 +27,6 @@ func (a *app) queueCommands() []*cli.Command {
 	return append([]*cli.Command{{
 		Name: "create", Usage: "declare a queue: a shared subscription that exists without members", ArgsUsage: "NAME",
 		Flags: append(queueFlags(&cli.StringFlag{Name: "filter", Usage: "`FILTER`: topic filter, without the $share/NAME/ prefix"}, partitionsFlag(), yesFlag(),
-			&cli.StringFlag{Name: "ack", Usage: "`MODE`: what finishes a job: explicit for the worker's answer, or puback (the default)"},
 			&cli.StringFlag{Name: "order-key", Usage: "`KEY`: topic, or topic levels such as 2 or 2,3; a key has one job in flight (needs --ack explicit)"}),
 			groupFlags()...),
 		Description: "Once the command returns, matching QoS 1 and 2 messages are queued until a worker takes\n" +
@@ -40,7 +39,8 @@ func (a *app) queueCommands() []*cli.Command {
 		Action: a.call(1, 1, declareQueue),
 	}, {
 		Name: "set", Usage: "change the options of a declared queue", ArgsUsage: "NAME", Flags: queueFlags(shareFilterFlag(), yesFlag()),
-		Description: "Omitted options keep their values.\n\n" +
+		Description: "Omitted options keep their values. --ack explicit needs a queue without members, keeps\n" +
+			"its jobs and dead letters, and cannot be undone.\n\n" +
 			"  flotilla share set workers --delivery-limit 5 --dead-letter-expired=false",
 		Action: a.call(1, 1, changeQueue),
 	}, {
@@ -70,6 +70,7 @@ func (a *app) queueCommands() []*cli.Command {
 
 func queueFlags(extra ...cli.Flag) []cli.Flag {
 	return slices.Concat(commonFlags(), extra, []cli.Flag{
+		&cli.StringFlag{Name: "ack", Usage: "`MODE`: what finishes a job: explicit for the worker's answer, or puback (the default)"},
 		&cli.StringFlag{Name: "strategy", Usage: "`STRATEGY`: how to choose a member: round_robin, sticky or hash_topic"},
 		&cli.Uint64Flag{Name: "prefetch", Usage: "`N`: most unfinished jobs of a member; 0 means 1 with --ack explicit, and otherwise leaves that to its connection"},
 		&cli.StringFlag{Name: "ack-timeout", Usage: "`TIME`: how long a member may take to acknowledge a message; 0 means no limit"},
@@ -96,7 +97,20 @@ func (r *optionReader) queueChange() view.QueueChange {
 		DeadLetterExpired: r.boolean("dead-letter-expired"), DeadLetterOverflow: r.boolean("dead-letter-overflow"),
 		DedupWindowS: r.seconds("dedup-window"), Prefetch: r.number("prefetch"), RetryDelayS: r.seconds("retry-delay"),
 		DeadLetterRejected: r.boolean("dead-letter-rejected"), RefuseQoS0: r.boolean("refuse-qos0"), DeadLetterQueue: deadLetterQueue,
+		ExplicitAck: r.explicitAck(),
 	}
+}
+
+// explicitAck returns nil without --ack.
+func (r *optionReader) explicitAck() *bool {
+	switch ack := r.text("ack"); ack {
+	case "":
+	case ackExplicit, ackPuback:
+		return new(ack == ackExplicit)
+	default:
+		r.failf("--ack must be %s or %s, not %q", ackExplicit, ackPuback, ack)
+	}
+	return nil
 }
 
 func (r *optionReader) queue() view.QueueRef {
@@ -109,10 +123,7 @@ func declareQueue(ctx context.Context, ad *admin) error {
 	if stream == "" {
 		r.require("filter")
 	}
-	ref, o, ack, orderKey := r.queue(), r.queueChange(), r.text("ack"), r.text("order-key")
-	if ack != "" && ack != ackExplicit && ack != ackPuback {
-		r.failf("--ack must be %s or %s, not %q", ackExplicit, ackPuback, ack)
-	}
+	ref, o, orderKey := r.queue(), r.queueChange(), r.text("order-key")
 	if r.err != nil {
 		return r.err
 	}
@@ -123,7 +134,7 @@ func declareQueue(ctx context.Context, ad *admin) error {
 			AckTimeoutS: orZero(o.AckTimeoutS), DeliveryLimit: orZero(o.DeliveryLimit), DedupWindowS: orZero(o.DedupWindowS),
 			DeadLetterExpired: orZero(o.DeadLetterExpired), DeadLetterOverflow: orZero(o.DeadLetterOverflow),
 			Prefetch: orZero(o.Prefetch), RetryDelayS: orZero(o.RetryDelayS),
-			ExplicitAck: ack == ackExplicit, OrderKey: orderKey, DeadLetterQueue: orZero(o.DeadLetterQueue),
+			ExplicitAck: orZero(o.ExplicitAck), OrderKey: orderKey, DeadLetterQueue: orZero(o.DeadLetterQueue),
 		},
 	}
 	var out view.Share

@@ -142,8 +142,11 @@ func (t *tenantPlanner) updateQueue(have *queue, q queue) {
 	if q.Stream != have.Stream {
 		t.failf(q.at, "the stream of queue %q cannot change: use another name, or remove the queue first", q.Name)
 	}
-	if q.ExplicitAck != have.ExplicitAck || q.OrderKey != have.OrderKey {
-		t.failf(q.at, "explicit_ack and order_key of queue %q cannot change: use another name, or remove the queue first", q.Name)
+	if have.ExplicitAck && !q.ExplicitAck {
+		t.failf(q.at, "explicit_ack of queue %q cannot be turned off: use another name, or remove the queue first", q.Name)
+	}
+	if q.OrderKey != have.OrderKey {
+		t.failf(q.at, "order_key of queue %q cannot change: use another name, or remove the queue first", q.Name)
 	}
 	q.SetOptions(q.Options(&have.QueueOptions))
 	req := view.QueueChange{
@@ -151,6 +154,9 @@ func (t *tenantPlanner) updateQueue(have *queue, q queue) {
 		DeadLetterOverflow: &q.DeadLetterOverflow, DedupWindowS: &q.DedupWindowS, Prefetch: &q.Prefetch,
 		RetryDelayS: &q.RetryDelayS, DeadLetterRejected: q.DeadLetterRejected, RefuseQoS0: q.RefuseQoS0,
 		DeadLetterQueue: &q.DeadLetterQueue,
+	}
+	if q.ExplicitAck != have.ExplicitAck { // an older cluster refuses the field
+		req.ExplicitAck = &q.ExplicitAck
 	}
 	if q.Strategy != "" {
 		req.Strategy = &q.Strategy

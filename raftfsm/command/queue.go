@@ -38,7 +38,8 @@ type QueueOptions struct {
 	DeadLetterRejected bool
 	RefuseQoS0         bool
 
-	// The fields below need feature level 25. The first two cannot change.
+	// The fields below need feature level 25. OrderKey cannot change. From feature level 26, QueueChange can turn
+	// ExplicitAck on, and returns Occupied if the queue has members.
 
 	// ExplicitAck means that an Answer finishes a job, not its PUBACK.
 	ExplicitAck bool

@@ -66,8 +66,12 @@ func (s *Shard) configureQueue(c *command.Queue) command.ResultCode {
 		if sh.options() != c.Previous {
 			return command.Overtaken
 		}
-		if !sameRules(c.Options, c.Previous) {
+		toExplicit := s.changesToExplicit(c.Previous, c.Options)
+		if !toExplicit && !sameRules(c.Options, c.Previous) {
 			return command.Invalid
+		}
+		if toExplicit && sh.present > 0 { // its members were not written to answer
+			return command.Occupied
 		}
 	case sh == nil:
 		sh = s.makeShare(t, c.Key, c.Partitions)
@@ -81,7 +85,7 @@ func (s *Shard) configureQueue(c *command.Queue) command.ResultCode {
 	return command.OK
 }
 
-// sameRules compares the options that cannot change.
+// sameRules compares the options that decide how jobs are finished and ordered.
 func sameRules(a, b command.QueueOptions) bool {
 	return a.ExplicitAck == b.ExplicitAck && a.OrderKey == b.OrderKey
 }
@@ -107,16 +111,19 @@ func (s *Shard) followDeclaration(t *tenant, sh *share, c *command.ShareMember) 
 // declare sets the options of a partition, and passes them on to its members and, from the home, to the others.
 func (sh *share) declare(s *Shard, o command.QueueOptions, strategy command.ShareStrategy) {
 	changed := o != sh.options() || sh.declared == nil && s.hasWorkQueues()
+	toExplicit := sh.declared != nil && s.changesToExplicit(sh.options(), o)
 	if sh.declared == nil {
 		sh.declared = newDeclared()
 		s.lastSID++
 		sh.addDeadLetters(s, s.lastSID).markDirty(s)
 	}
-	if !sameRules(o, sh.options()) {
+	if toExplicit {
+		sh.beginExplicit(s)
+	} else if !sameRules(o, sh.options()) {
 		sh.restartAssignment(s, o)
 	}
 	for _, m := range sh.members {
-		if readmit := sh.refusesQoS(m) && !o.NeedsQoS1(); readmit || m.count > 0 && changed {
+		if readmit := sh.refusesQoS(m) && !o.NeedsQoS1(); readmit || m.count > 0 && changed && !m.owesPubacks() {
 			key := command.SessionKey{Tenant: sh.key.Tenant, ClientID: m.client}
 			d := command.ShareDeliver{Key: key, Filter: sh.key.ClientID, Share: sh.sid, Options: o.ForMember(), Reconfigure: true}
 			if s.marksJobs(o) {
@@ -170,7 +177,7 @@ func (sh *share) undeclare(s *Shard) {
 	sh.declared.shelf.delete(s)
 	sh.declared = nil
 	for _, m := range sh.members {
-		m.proven = false
+		m.proven, m.beforeExplicit = false, false
 		sh.updateReady(m)
 	}
 	sh.schedule(s)

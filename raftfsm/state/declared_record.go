@@ -7,6 +7,12 @@ import (
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
 )
 
+// The flags of a member in the record of a declared queue.
+const (
+	memberProven = 1 << iota
+	memberBeforeExplicit
+)
+
 // appendDeclared writes the part of a share's record that only a declared queue has.
 func (sh *share) appendDeclared(dst []byte) []byte {
 	q := sh.declared
@@ -18,7 +24,14 @@ func (sh *share) appendDeclared(dst []byte) []byte {
 		dst = putUvarint(putUvarint(dst, num), uint64(q.failures[num]))
 	}
 	for _, m := range sh.members {
-		dst = putFlag(dst, m.proven)
+		var bits uint64
+		if m.proven {
+			bits |= memberProven
+		}
+		if m.beforeExplicit {
+			bits |= memberBeforeExplicit
+		}
+		dst = putUvarint(dst, bits)
 	}
 	return dst
 }
@@ -33,7 +46,9 @@ func (r *recordReader) declared(sh *share) {
 		q.failures[num] = r.u32()
 	}
 	for _, m := range sh.members {
-		m.proven = r.flag()
+		bits := r.uint()
+		m.proven, m.beforeExplicit = bits&memberProven != 0, bits&memberBeforeExplicit != 0
+		r.bad = r.bad || bits > memberProven|memberBeforeExplicit
 	}
 }
 

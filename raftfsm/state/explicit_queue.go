@@ -31,6 +31,7 @@ func (sh *share) assignExplicit(s *Shard, most *int) {
 		if sh.lineUp(s); len(sh.ready) == 0 || s.awaitsConfirmations() {
 			return
 		}
+		sh.offerSkipped(s) // jobs were skipped only before a change to explicit answers
 		num, ok := sh.nextJob(s)
 		if !ok {
 			return

@@ -58,6 +58,8 @@ type member struct {
 	tooLarge    uint64   // the smallest packetSize that its last connection has refused, or 0
 	pos         int      // in ready, 1-based
 	proven      bool     // its connection has finished a message of this declared queue
+	// beforeExplicit means that it has been assigned no job since its queue changed to explicit answers.
+	beforeExplicit bool
 }
 
 // isAssigned reports whether a member has a message that is in the queue.
@@ -485,7 +487,7 @@ func (m *member) take(ranges []command.Range) (out []uint64) {
 // isReady reports whether a member can take another message. updateReady must follow each change of that.
 func (sh *share) isReady(m *member) bool {
 	q := sh.declared
-	return m.node != "" && !m.left && m.count < sh.roomOf(m) && (q == nil || !q.pausedByOperator && !q.runsAlone(m))
+	return m.node != "" && !m.left && m.count < sh.roomOf(m) && (q == nil || !q.pausedByOperator && !q.runsAlone(m) && !m.owesPubacks())
 }
 
 func (sh *share) updateReady(m *member) { sh.ready.update(m, sh.isReady(m)) }

@@ -330,7 +330,7 @@ func (sh *share) chooseMember(s *Shard, msg *message) *member {
 func (sh *share) give(s *Shard, m *member, num uint64, msg *message) {
 	sh.pass(num)
 	sh.turn++
-	m.turn = sh.turn
+	m.turn, m.beforeExplicit = sh.turn, false
 	m.assigned.add(num)
 	m.count++
 	sh.assigned++

@@ -4,7 +4,7 @@ import "github.com/flotilla-mqtt/flotilla/raftfsm/command"
 
 // resubscribes reports whether an event is a repeated SUBSCRIBE of a connected member that may still receive messages.
 func (sh *share) resubscribes(s *Shard, m *member, c *command.ShareMember) bool {
-	return s.keepsResubscribed() && c.Event == command.ShareJoin &&
+	return s.keepsResubscribed() && c.Event == command.ShareJoin && !m.owesPubacks() &&
 		m.node != "" && m.node == c.Node && m.epoch == c.Epoch && (c.Sub.QoS > 0 || !sh.options().NeedsQoS1())
 }
 

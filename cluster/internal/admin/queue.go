@@ -107,11 +107,14 @@ func (ad *Admin) ChangeQueue(ctx context.Context, name, filter string, change vi
 		DeadLetterRejected: *cmp.Or(change.DeadLetterRejected, &was.DeadLetterRejected),
 		RefuseQoS0:         *cmp.Or(change.RefuseQoS0, &was.RefuseQoS0),
 		DeadLetterQueue:    *cmp.Or(change.DeadLetterQueue, &was.DeadLetterQueue),
-		ExplicitAck:        was.ExplicitAck,
+		ExplicitAck:        *cmp.Or(change.ExplicitAck, &was.ExplicitAck),
 		OrderKey:           was.OrderKey,
 	}}
 	c.Partitions = home.Partition.Count
 	if err := checkQueue(*cmp.Or(change.Strategy, new(string)), &c); err != nil {
+		return view.Share{}, err
+	}
+	if err := ad.checkAckChange(ctx, ref, home, &c); err != nil {
 		return view.Share{}, err
 	}
 	if change.Reserve {
@@ -154,6 +157,8 @@ func (ad *Admin) configureQueue(ctx context.Context, ref view.QueueRef, c *comma
 	res, err := ad.commitQueue(ctx, c)
 	switch {
 	case err != nil:
+	case res.Code == command.Occupied && c.Op == command.QueueChange:
+		err = hasMembers(ref.Name)
 	case res.Code == command.Occupied:
 		err = view.Refuse(view.CodeConflict, "queue %q already exists with other options: see flotilla share set", ref.Name)
 	case res.Code == command.NotEmpty:

@@ -1,12 +1,15 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
+	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/raftfsm/command"
+	"github.com/flotilla-mqtt/flotilla/raftfsm/state"
 	"github.com/flotilla-mqtt/flotilla/router"
 )
 
@@ -14,10 +17,30 @@ import (
 func (ad *Admin) needNoMembers(ctx context.Context, ref view.QueueRef) error {
 	share, _, err := ad.currentShare(ctx, view.TenantOf(ctx), router.JoinShare(ref.Name, ref.Filter))
 	if err == nil && len(share.Members) > 0 {
-		return view.Refuse(view.CodeConflict,
-			"shared subscription %q has members, which would not answer their jobs: unsubscribe them, or use another name", ref.Name)
+		return hasMembers(ref.Name)
 	}
 	return err
+}
+
+func hasMembers(name string) error {
+	return view.Refuse(view.CodeConflict, "shared subscription %q has members, which would not answer their jobs: "+
+		"unsubscribe them, or stop them and remove their sessions with flotilla session rm", name)
+}
+
+// checkAckChange refuses a change of ExplicitAck that cannot be made, or that would silently end the order of a strategy.
+func (ad *Admin) checkAckChange(ctx context.Context, ref view.QueueRef, home *state.ShareView, c *command.Queue) error {
+	switch strategy := cmp.Or(c.Strategy, home.Strategy); {
+	case c.Options.ExplicitAck == c.Previous.ExplicitAck:
+		return nil
+	case c.Previous.ExplicitAck:
+		return view.Refuse(view.CodeConflict, "queue %q has explicit answers, which cannot be turned off: use another name", ref.Name)
+	case ad.groups.View().FeatureLevel < local.FeatureAckChange:
+		return view.Refuse(view.CodeConflict, "a change to explicit answers needs a finalized upgrade: see flotilla cluster finalize")
+	case strategy > command.ShareRoundRobin:
+		return view.Refuse(view.CodeConflict, "queue %q would lose the order that %s gives it: "+
+			"to accept that, also set the strategy round_robin", ref.Name, strategy)
+	}
+	return ad.needNoMembers(ctx, ref) // the shard checks again, but only after the change may have reserved the name
 }
 
 // keysSpanTopics reports whether the jobs of one key can have different topics, which partitions would separate.

@@ -26,6 +26,8 @@ const (
 	FeatureMessageOrder = 26
 	// FeatureCommands adds device commands with receipts, and lets shards store the idempotency keys of publishes.
 	FeatureCommands = 26
+	// FeatureAckChange lets a declared queue change to explicit answers.
+	FeatureAckChange = 26
 )
 
 // The features that a backup, or a data directory under recovery, may lack. raftfsm/state/legacy.go has the old rules of
