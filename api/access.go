@@ -67,6 +67,9 @@ const (
 	repairs
 	// onlyReads marks a POST that changes nothing.
 	onlyReads
+	// publishing routes are those that a backend calls for each message. They are open to keys with the scope publish,
+	// do not wait for the audit log, and take no If-Match.
+	publishing
 
 	forTenants = takesTenant | tenantKeys
 )
@@ -144,7 +147,12 @@ func tenantRows() []accessRow {
 		{"GET /api/v1/retained", RoleViewer, forTenants},
 		{"GET /api/v1/retained/{id}", RoleOperator, audited | forTenants},
 		{"DELETE /api/v1/retained", RoleOperator, forTenants | repairs},
-		{"POST /api/v1/messages", RoleOperator, forTenants},
+		{"POST /api/v1/messages", RoleOperator, forTenants | publishing},
+		{"POST /api/v1/commands", RoleOperator, forTenants | publishing},
+		{"GET /api/v1/sessions/{id}/commands", RoleViewer, forTenants | publishing},
+		{"GET /api/v1/sessions/{id}/commands/{command}", RoleViewer, forTenants | publishing},
+		{"PUT /api/v1/sessions/{id}/commands/{command}", RoleOperator, forTenants | publishing},
+		{"DELETE /api/v1/sessions/{id}/commands/{command}", RoleOperator, forTenants | publishing},
 		{"GET /api/v1/trace", RoleOperator, audited | forTenants},
 		{"GET /api/v1/apikeys", RoleAdmin, forTenants},
 		{"GET /api/v1/apikeys/{id}", RoleAdmin, forTenants},

@@ -66,10 +66,10 @@ func (s *Server) auditEntry(r *http.Request, row accessRow, c *caller) view.Audi
 // announce commits an entry before its request runs, so the request cannot take effect unrecorded if this
 // node fails. Publishes are too frequent to wait for that. If it returns a problem, the request must not run.
 func (s *Server) announce(r *http.Request, row accessRow, c *caller) *problem {
-	e, note := s.auditEntry(r, row, c), auditNoteOf(r.Context())
-	if view.AuditClassOf(&e) == view.AuditPublish {
+	if row.flags&publishing != 0 {
 		return nil
 	}
+	e, note := s.auditEntry(r, row, c), auditNoteOf(r.Context())
 	note.at = e.At
 	if row.flags&repairs != 0 && c.Tenant == "" {
 		note.id = s.opt.Node.CommitAudit(r.Context(), e)
@@ -110,7 +110,9 @@ func (s *Server) audit(r *http.Request, row accessRow, c *caller, rec *recorder)
 	if note.id != "" {
 		e.ID, e.At, note.id = note.id, note.at, ""
 	}
-	e.Class = view.AuditClassOf(&e)
+	if e.Class = view.AuditClassOf(&e); e.Class == view.AuditChange && row.flags&publishing != 0 {
+		e.Class = view.AuditPublish
+	}
 	s.keep(r.Context(), &e)
 }
 

@@ -300,9 +300,9 @@ func (g *gate) authorize(c *caller, row accessRow, loopback bool) *problem {
 	case c.noRole != "":
 		g.metrics.auth.WithLabelValues(backendOf(c), authDenied).Inc()
 		return newProblem(http.StatusForbidden, view.CodeForbidden, c.Actor+" has no role: "+c.noRole)
-	case c.PublishOnly && row.pattern != "POST "+base+"/messages":
+	case c.PublishOnly && row.flags&publishing == 0:
 		g.metrics.auth.WithLabelValues(backendOf(c), authDenied).Inc()
-		return newProblem(http.StatusForbidden, view.CodeForbidden, c.Actor+" has the scope publish: it may only publish messages")
+		return newProblem(http.StatusForbidden, view.CodeForbidden, c.Actor+" has the scope publish: it may only publish messages and manage commands")
 	case c.Tenant != "" && row.flags&tenantKeys == 0:
 		g.metrics.auth.WithLabelValues(backendOf(c), authDenied).Inc()
 		return onlyTenant(c)

@@ -47,7 +47,7 @@ func (s *Server) takeOverBodies(o *huma.OpenAPI) map[string]bodyRule {
 			switch op.OperationID {
 			case opApply:
 				rule.copies = yamlCopies
-			case opPublish:
+			case opPublish, opSendCommand, opSendCommands:
 				rule.pause = s.opt.MemoryWait
 			}
 			rules[op.Method+" "+path] = rule

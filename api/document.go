@@ -118,13 +118,9 @@ func documentOperation(o *huma.OpenAPI, op *huma.Operation, path string, row acc
 		problemResponse(o, op, http.StatusNotFound)
 	}
 	if op.Method == http.MethodPost && row.changes(op.Method) {
-		requestHeader(op, headerIdempotency, "Makes retries safe: if you repeat the request with the same "+
-			"key on the same node within an hour, the node returns the first response.", idempotencyKey)
-		problemResponse(o, op, http.StatusConflict)
-		responseHeader(op, headerReplayed, "true if this is the stored response to an earlier request with "+
-			"the same Idempotency-Key.", succeeded, huma.TypeString)
+		documentIdempotency(o, op)
 	}
-	if hasObject(o, op.Method, path) {
+	if hasObject(o, op.Method, path) && row.flags&publishing == 0 {
 		requestHeader(op, headerIfMatch, "Apply the change only if the object still has this ETag. Separate "+
 			"several ETags with commas; * matches any.", 0)
 		problemResponse(o, op, http.StatusPreconditionFailed)
@@ -149,6 +145,24 @@ func documentOperation(o *huma.OpenAPI, op *huma.Operation, path string, row acc
 		func(status int) bool {
 			return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable
 		}, huma.TypeInteger)
+}
+
+func documentIdempotency(o *huma.OpenAPI, op *huma.Operation) {
+	key := "Makes retries safe on one node: if you repeat the request with the same key on the same node within an hour, " +
+		"the node returns the first response. It forgets its keys when it restarts. For POST /messages, the whole cluster knows the key."
+	replayed := "true if this is the stored response to an earlier request with the same Idempotency-Key."
+	switch op.OperationID {
+	case opSendCommands:
+		return
+	case opPublish:
+		key = "Makes retries safe on any node, also after a restart: for one hour, a repeat with the same key publishes only the " +
+			"messages that are not yet published. A key belongs to its caller, tenant, topic and position in the list. If another " +
+			"message has used it there, the result is 422. On other routes, only the receiving node remembers the key."
+		replayed = "true if earlier requests with the same Idempotency-Key had already published every message."
+	}
+	requestHeader(op, headerIdempotency, key, idempotencyKey)
+	problemResponse(o, op, http.StatusConflict)
+	responseHeader(op, headerReplayed, replayed, succeeded, huma.TypeString)
 }
 
 // hasObject says whether If-Match has something to look at: a DELETE or PATCH of a single object, or a POST

@@ -33,10 +33,10 @@ func pointer[T any](v T) *T { return &v }
 // example of lists of its kind, too.
 func examples() map[string]any {
 	out := map[string]any{"Done": Done{}, "GroupTransferBody": map[string]any{"to": "n2"}, "change-settings": map[string]any{"mqtt.max_qos": 1}}
-	out["Top"] = topExample()
+	out["Top"], out[opSendCommands] = topExample(), []view.AddressedCommand{exampleCommand()}
 	for _, record := range slices.Concat(clusterExamples(), clientExamples(), messageExamples(), operatorExamples(),
 		accessExamples(), userExamples(), tenantExamples(), dashboardExamples(), timelineExamples(), sessionExamples(),
-		deviceExamples(), streamExamples(), queueExamples(), importExamples(), manifestExamples(), effectExamples()) {
+		deviceExamples(), streamExamples(), queueExamples(), importExamples(), manifestExamples(), effectExamples(), commandExamples()) {
 		name := reflect.TypeOf(record).Name()
 		out[name] = record
 		out["List"+name] = view.List[any]{Items: []any{record}, Meta: view.Meta{Limit: 100, CountHint: pointer(int64(1))}}

@@ -144,11 +144,16 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request, row accessRow, c
 		return
 	}
 	s.withBody(rec, r, row, func(w http.ResponseWriter, r *http.Request, body []byte) {
-		if key := idempotencyKeyOf(r); key != "" {
+		switch key, action := idempotencyKeyOf(r), s.actions[row.pattern]; {
+		case key == "", action == opSendCommands: // the IDs of commands are their keys
+			s.matched(w, r)
+		case len(key) > idempotencyKey:
+			s.writeProblem(w, r, newProblem(422, codeOf(422), "an Idempotency-Key must not exceed 255 bytes"))
+		case action == opPublish && s.opt.Node.StoresIdempotencyKeys():
+			s.matched(w, withPublishKey(r, c, key))
+		default:
 			s.once(w, r, c, key, body)
-			return
 		}
-		s.matched(w, r)
 	})
 }
 

@@ -2,12 +2,11 @@ package api
 
 import (
 	"bytes"
-	"compress/flate"
 	"context"
 	"crypto/sha256"
-	"io"
 	"maps"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -22,7 +21,6 @@ const (
 	idempotencyKey  = 255      // longest key
 	idempotencyMost = 10_000   // answers that are kept; the oldest go first
 	idempotencyKeep = 4 << 20  // longest answer that is kept; that of 1000 messages that all fail is shorter
-	idempotencyPack = 1 << 10  // longer ones are compressed: lists of outcomes nearly vanish
 	idempotencySum  = 32 << 20 // bytes of all answers that are kept; the oldest go first
 )
 
@@ -34,6 +32,22 @@ func idempotencyKeyOf(r *http.Request) string {
 	return r.Header.Get(headerIdempotency)
 }
 
+type publishKey struct{}
+
+// withPublishKey passes an Idempotency-Key to the publish handler. The quotes keep caller, key and position apart.
+func withPublishKey(r *http.Request, c *caller, key string) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), publishKey{}, strconv.Quote(c.Actor)+strconv.Quote(key)))
+}
+
+// setPublishKeys gives each message a key of its own, if the request has one. The shards store these keys.
+func setPublishKeys(ctx context.Context, messages []view.Message) {
+	if key, ok := ctx.Value(publishKey{}).(string); ok {
+		for i := range messages {
+			messages[i].IdempotencyKey = key + strconv.Itoa(i)
+		}
+	}
+}
+
 // once carries a request out once per Idempotency-Key: who sends it again within
 // an hour gets the first answer. It is known on this node alone, and not after a
 // restart: a client that goes to another node must know what it does. It is carried
@@ -41,10 +55,6 @@ func idempotencyKeyOf(r *http.Request) string {
 // back. Refusals are not kept: nothing was done, and what was full may have room the
 // next time. Answers from 500 are not either, since nobody knows what was done.
 func (s *Server) once(w http.ResponseWriter, r *http.Request, c *caller, key string, body []byte) {
-	if len(key) > idempotencyKey {
-		s.writeProblem(w, r, newProblem(422, codeOf(422), "an Idempotency-Key must not exceed 255 bytes"))
-		return
-	}
 	id := onceID{actor: c.Actor + c.Tenant, key: key}
 	content := sha256.Sum256(body)
 	request := sha256.Sum256(append([]byte(r.Method+" "+r.URL.RequestURI()+"\n"), content[:]...))
@@ -87,7 +97,6 @@ type onceAnswer struct {
 	status int
 	header http.Header
 	body   []byte
-	packed bool // body is compressed
 }
 
 func (e *onceAnswer) done() bool {
@@ -103,11 +112,7 @@ func (e *onceAnswer) replay(w http.ResponseWriter) {
 	maps.Copy(w.Header(), e.header)
 	w.Header().Set(headerReplayed, "true")
 	w.WriteHeader(e.status)
-	body := io.Reader(bytes.NewReader(e.body))
-	if e.packed {
-		body = flate.NewReader(body)
-	}
-	_, _ = io.Copy(w, body) // the caller asks again
+	_, _ = w.Write(e.body) // the caller asks again
 }
 
 // answers are those that are kept for Idempotency-Key.
@@ -151,30 +156,13 @@ func (a *answers) begin(id onceID, request [sha256.Size]byte) (e *onceAnswer, fi
 }
 
 func (a *answers) end(e *onceAnswer, rec *copier) {
-	e.status, e.header = rec.status, rec.Header().Clone()
-	e.body, e.packed = pack(rec.body.Bytes())
+	e.status, e.header, e.body = rec.status, rec.Header().Clone(), bytes.Clone(rec.body.Bytes())
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.byID[e.id] == e { // else it has left the queue
 		a.bytes += len(e.body)
 	}
 	close(e.ended)
-}
-
-// pack returns a copy that takes little memory.
-func pack(body []byte) (kept []byte, packed bool) {
-	if len(body) <= idempotencyPack {
-		return bytes.Clone(body), false
-	}
-	var b bytes.Buffer
-	w, err := flate.NewWriter(&b, flate.BestSpeed)
-	if err == nil {
-		_, err = w.Write(body)
-	}
-	if err != nil || w.Close() != nil {
-		return bytes.Clone(body), false
-	}
-	return bytes.Clone(b.Bytes()), true
 }
 
 func (a *answers) drop(id onceID, e *onceAnswer) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -52,6 +53,14 @@ type publishedBody struct {
 	list *view.List[view.PublishResult]
 }
 
+// replayed reports whether earlier requests had published every message.
+func (b publishedBody) replayed() bool {
+	if b.list == nil {
+		return b.one.Replayed
+	}
+	return len(b.list.Items) > 0 && !slices.ContainsFunc(b.list.Items, func(r view.PublishResult) bool { return !r.Replayed })
+}
+
 // MarshalJSON implements json.Marshaler.
 func (b publishedBody) MarshalJSON() ([]byte, error) {
 	if b.list != nil {
@@ -82,11 +91,18 @@ func (s *Server) messageRoutes(a huma.API) {
 	list.PrecomputeMessages()
 	answer(s, a, op, func(ctx context.Context, in *messageInput) (publishedBody, error) {
 		ctx = in.trace.Attach(ctx)
+		setPublishKeys(ctx, in.Body.messages)
+		var out publishedBody
+		var err error
 		if in.Body.list {
-			return publishedBody{list: s.publishList(ctx, in.Body.messages)}, nil
+			out.list = s.publishList(ctx, in.Body.messages)
+		} else {
+			out.one, err = s.publish(ctx, in.Body.messages)[0]()
 		}
-		out, err := s.publish(ctx, in.Body.messages)[0]()
-		return publishedBody{one: out}, err
+		if err == nil && out.replayed() {
+			exchangeOf(ctx).header.Set(headerReplayed, "true")
+		}
+		return out, err
 	})
 	a.OpenAPI().Paths[op.Path].Post.RequestBody.Content[jsonType].Schema = &huma.Schema{OneOf: []*huma.Schema{one, list}}
 }
@@ -97,15 +113,21 @@ func (s *Server) publishList(ctx context.Context, messages []view.Message) *view
 	for i, wait := range s.publish(ctx, messages) {
 		var err error
 		if list.Items[i].Published, err = wait(); err != nil {
-			p, internal := toProblem(err)
-			if internal {
-				s.lg.Error("request failed", eventField("api.failed"), opField("publish"), errField(err))
-			}
-			p.shorten()
-			list.Items[i] = view.PublishResult{Published: view.Published{ReasonCode: failedCode(p.Status), Reason: p.Code}, Problem: &p.Problem}
+			p := s.itemProblem(opPublish, err)
+			list.Items[i] = view.PublishResult{Published: view.Published{ReasonCode: failedCode(p.Status), Reason: p.Code}, Problem: p}
 		}
 	}
 	return list
+}
+
+// itemProblem returns the problem of one item of a list.
+func (s *Server) itemProblem(op string, err error) *view.Problem {
+	p, internal := toProblem(err)
+	if internal {
+		s.lg.Error("request failed", eventField("api.failed"), opField(op), errField(err))
+	}
+	p.shorten()
+	return &p.Problem
 }
 
 // failedCode is the reason code of MQTT for a message that has a problem, so that 128 and above is a failure
@@ -124,23 +146,24 @@ func failedCode(status int) byte {
 func (s *Server) publish(ctx context.Context, messages []view.Message) []func() (view.Published, error) {
 	waits := make([]func() (view.Published, error), len(messages))
 	for i := range messages {
-		if err := checkEncoding(&messages[i]); err != nil {
+		m := &messages[i]
+		if err := checkEncoding(m.Payload, m.PayloadBase64, &m.Properties); err != nil {
 			waits[i] = func() (view.Published, error) { return view.Published{}, err }
 			continue
 		}
-		waits[i] = s.opt.Node.BeginPublish(ctx, &messages[i])
+		waits[i] = s.opt.Node.BeginPublish(ctx, m)
 	}
 	return waits
 }
 
-func checkEncoding(m *view.Message) error {
-	if m.Payload != "" && m.PayloadBase64 != "" {
+func checkEncoding(payload, payloadBase64 string, props *view.Properties) error {
+	if payload != "" && payloadBase64 != "" {
 		return fmt.Errorf("payload and payload_base64 are mutually exclusive: %w", view.ErrInvalid)
 	}
-	if _, err := base64.StdEncoding.DecodeString(m.PayloadBase64); err != nil {
+	if _, err := base64.StdEncoding.DecodeString(payloadBase64); err != nil {
 		return fmt.Errorf("payload_base64 is not base64: %w", view.ErrInvalid)
 	}
-	if _, err := base64.StdEncoding.DecodeString(m.Properties.CorrelationBase64); err != nil {
+	if _, err := base64.StdEncoding.DecodeString(props.CorrelationBase64); err != nil {
 		return fmt.Errorf("properties.correlation_data_base64 is not base64: %w", view.ErrInvalid)
 	}
 	return nil

@@ -27,6 +27,7 @@ type Node interface {
 	ClientAdmin
 	SessionAdmin
 	MessageAdmin
+	CommandAdmin
 
 	StreamAdmin
 	BackfillAdmin

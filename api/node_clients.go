@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
@@ -54,9 +55,25 @@ type MessageAdmin interface {
 	// BeginPublish publishes like a client does. It returns when the message has its place; wait returns when
 	// it is committed as for a PUBACK.
 	BeginPublish(ctx context.Context, m *view.Message) (wait func() (view.Published, error))
+	// StoresIdempotencyKeys reports whether BeginPublish honors view.Message.IdempotencyKey. It is false until an
+	// upgrade is finalized.
+	StoresIdempotencyKeys() bool
 	// RetainedList has the retained messages in the order of shard, then topic.
 	RetainedList(ctx context.Context, q view.Query) (view.Page[view.Retained], error)
 	RetainedMessage(ctx context.Context, topic string, stale bool) (view.RetainedMessage, bool, error)
 	// DeleteRetained deletes the retained messages that match a filter, or with dryRun only says which.
 	DeleteRetained(ctx context.Context, filter string, dryRun, partial bool) (view.Deleted, error)
+}
+
+// CommandAdmin sends commands to single clients, and reads their receipts.
+type CommandAdmin interface {
+	// BeginCommand returns when the order of the command is fixed. wait returns after the commit, and reports whether
+	// the ID was new.
+	BeginCommand(ctx context.Context, c *view.AddressedCommand) (wait func() (r view.Receipt, created bool, err error))
+	// CancelCommand ends a pending command. An unknown ID gets a receipt too.
+	CancelCommand(ctx context.Context, client, id string) (view.Receipt, error)
+	// Receipt reads linearizably, and waits up to wait for a final state. It fails with view.ErrNotFound for an unknown ID.
+	Receipt(ctx context.Context, client, id string, wait time.Duration) (view.Receipt, error)
+	// Receipts come in the order of their IDs.
+	Receipts(ctx context.Context, client string, q view.Query) (view.Page[view.Receipt], error)
 }

@@ -42,6 +42,9 @@ func TestOpenAPIDocument(t *testing.T) {
 		{"GET", "/clients", ""}, {"GET", "/sessions", ""}, {"GET", "/subscriptions", ""}, {"GET", "/shares", ""}, {"GET", "/shares/g", ""},
 		{"GET", "/retained", ""}, {"DELETE", "/retained?filter=none", ""}, {"GET", "/alarms", ""}, {"GET", "/join-tokens", ""},
 		{"POST", "/join-tokens", `{"ttl_s":60,"uses":1}`}, {"POST", "/messages", `{"topic":"a","payload":"x"}`}, {"POST", "/messages", `{"topic":""}`},
+		{"PUT", "/sessions/c/commands/1", `{"topic":"a"}`}, {"PUT", "/sessions/c/commands/1", `{"topic":"a"}`},
+		{"DELETE", "/sessions/c/commands/1", ""}, {"GET", "/sessions/c/commands/1", ""}, {"GET", "/sessions/c/commands", ""},
+		{"POST", "/commands", `[{"client":"c","id":"2","topic":"a"},{"client":"c","id":"3","topic":"full"}]`},
 		{"GET", "/apikeys", ""}, {"GET", "/audit", ""}, {"GET", "/sessions?limit=0", ""},
 	} {
 		req, err := http.NewRequest(c.method, url+base+c.path, strings.NewReader(c.body))
@@ -126,6 +129,7 @@ func TestOpenAPIDocumentTellsWhatTheGateDoes(t *testing.T) {
 		{"post", "/messages", "Idempotency-Key", true}, {"post", "/nodes/{id}/drain", "Idempotency-Key", true}, {"delete", "/nodes/{id}", "Idempotency-Key", false},
 		{"post", "/nodes/{id}/drain", "If-Match", true}, {"delete", "/sessions/{id}", "If-Match", true}, {"delete", "/apikeys/{id}", "If-Match", true},
 		{"post", "/rebalance", "If-Match", false}, {"post", "/clients/kick", "If-Match", false}, {"delete", "/retained", "If-Match", false},
+		{"delete", pathCommand, "If-Match", false}, {"post", "/commands", "Idempotency-Key", false},
 		{"get", "/nodes/{id}", "If-Match", false}, {"get", "/events", "Last-Event-ID", true},
 	} {
 		if takes(c.method, c.path, c.header) != c.want {
@@ -192,7 +196,7 @@ func TestExamplesWork(t *testing.T) {
 		t.Fatal(err)
 	}
 	const kind = "application/json"
-	ids := strings.NewReplacer("/groups/{id}", "/groups/1", "/shares/{id}", "/shares/g", "{message}", "x", "{id}", "x", "{seq}", "1", "{with}", "x", "{name}", "root", "{node}", "n1", "{topic}", "x")
+	ids := strings.NewReplacer("/groups/{id}", "/groups/1", "/shares/{id}", "/shares/g", "{message}", "x", "{command}", "x", "{id}", "x", "{seq}", "1", "{with}", "x", "{name}", "root", "{node}", "n1", "{topic}", "x")
 	for path, item := range shown.Paths {
 		for method, op := range item {
 			method, at := strings.ToUpper(method), ids.Replace(path)

@@ -102,8 +102,8 @@ func (s *Server) precondition(r *http.Request) *problem {
 	}
 	get := r.Clone(r.Context())
 	get.Method, get.URL, get.Body, get.ContentLength = http.MethodGet, &object, http.NoBody, 0
-	if _, pattern := s.mux.Handler(get); !strings.HasSuffix(pattern, "}") {
-		p := newProblem(422, view.CodeInvalid, "If-Match applies only to single objects, and this path has none")
+	if _, pattern := s.mux.Handler(get); !strings.HasSuffix(pattern, "}") || s.rows[pattern].flags&publishing != 0 {
+		p := newProblem(422, view.CodeInvalid, "If-Match applies only to single objects that can be edited or deleted, and this path has none")
 		p.Errors = []view.ProblemDetail{{Location: "header.If-Match", Message: "remove this header"}}
 		return p
 	}

@@ -114,6 +114,8 @@ func refusalProblem(r *view.Refusal) *problem {
 		status = http.StatusUnprocessableEntity
 	case view.CodeForbidden:
 		status = http.StatusForbidden
+	case view.CodeTooLarge:
+		status = http.StatusRequestEntityTooLarge
 	case view.CodeLimitExceeded:
 		status = http.StatusTooManyRequests
 	case view.CodeStorageFull:

@@ -12,6 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/flotilla-mqtt/flotilla/api/client"
 	"github.com/flotilla-mqtt/flotilla/api/view"
 )
 
@@ -35,6 +36,7 @@ func (s *Server) routes() error {
 	s.sessionRoutes(a)
 	s.importRoute(a)
 	s.messageRoutes(a)
+	s.commandRoutes(a)
 	s.streamRoutes(a)
 	s.backfillRoutes(a)
 	s.consumerGroupRoutes(a)
@@ -125,6 +127,8 @@ func answer[I, O any](s *Server, a huma.API, op huma.Operation, fn func(context.
 		limit = compositeTimeout
 	case opPromoteSite:
 		limit = promoteTimeout
+	case opGetReceipt:
+		limit += client.MaxReceiptWait
 	}
 	reads := op.Method == http.MethodGet
 	single := reads && strings.HasSuffix(op.Path, "}")

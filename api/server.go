@@ -81,6 +81,7 @@ type Server struct {
 	huma    huma.API
 	excess  chan struct{} // a semaphore; see reservation.resize
 	answers *answers
+	waiters *waiters
 	making  sync.Mutex // held while an API key is made
 	// These count the running calls of asCaller.
 	composites, tenantComposites atomic.Int32
@@ -96,6 +97,7 @@ func NewServer(opt Options) (*Server, error) {
 	s := &Server{opt: opt, lg: opt.Logger, mux: &routeMux{ServeMux: http.NewServeMux()}, answers: newAnswers(time.Now)}
 	s.predictions, s.tenantPredictions = make(chan struct{}, maxComposites), make(chan struct{}, maxComposites)
 	s.opt.InputMemory, s.excess = cmp.Or(opt.InputMemory, new(resource.Input)), make(chan struct{}, 1)
+	s.waiters = newWaiters(opt.MaxConnections)
 	if s.lg == nil {
 		s.lg = zap.NewNop()
 	}

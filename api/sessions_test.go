@@ -74,7 +74,7 @@ func TestAPublishKeyOnlyPublishes(t *testing.T) {
 		for _, row := range accessTable() {
 			method, path, _ := strings.Cut(row.pattern, " ")
 			want := 403
-			if row.role == RoleNone {
+			if row.role == RoleNone || strings.Contains(path, "/commands") { // see TestAPublishKeyManagesCommands
 				continue
 			} else if row.pattern == "POST "+base+"/messages" {
 				want = 200

@@ -32,6 +32,7 @@ func (c *Client) order() []string {
 // reply is what came of a request at one endpoint.
 type reply struct {
 	endpoint string
+	status   int
 	out      []byte
 	err      error
 	// sent says that the request, or a part of it, may have arrived.
@@ -44,15 +45,32 @@ func (r *reply) final() bool {
 	return r.err == nil || errors.As(r.err, &refused)
 }
 
+// waitLeft is how long a node may still delay its response.
+func (c *Client) waitLeft() time.Duration {
+	return max(0, time.Until(c.waitUntil)).Round(time.Millisecond)
+}
+
+// withWait adds the parameter wait to a path, if there is time left.
+func (c *Client) withWait(path string) string {
+	switch left := c.waitLeft(); {
+	case left == 0:
+		return path
+	case strings.Contains(path, "?"):
+		return path + "&wait=" + left.String()
+	default:
+		return path + "?wait=" + left.String()
+	}
+}
+
 // ask tries the endpoints within the time of ctx. One that does not answer has an equal share of it before
 // the next one is tried, too. What only reads goes on to wait for the first: the slow one may be the only
-// one. What changes something is given up for the next endpoint only while nobody has it.
-func (c *Client) ask(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+// one. What changes something is given up for the next endpoint only while nobody has it, unless it is safe to repeat.
+func (c *Client) ask(ctx context.Context, method, path string, body []byte) reply {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	endpoints := c.order()
 	share := c.opt.Timeout / time.Duration(len(endpoints))
-	reads := method == http.MethodGet || path == PathEffects
+	safe := method == http.MethodGet || path == PathEffects || c.repeats
 	replies := make(chan reply, len(endpoints))
 	next, running := 0, 0
 	begin := func() {
@@ -60,39 +78,46 @@ func (c *Client) ask(ctx context.Context, method, path string, body []byte) ([]b
 		next++
 		running++
 		connect := time.Duration(0)
-		if !reads && next < len(endpoints) {
+		if !safe && next < len(endpoints) {
 			connect = share
 		}
-		go func() { replies <- c.try(ctx, method, e, path, body, connect) }()
+		go func() { replies <- c.try(ctx, method, e, c.withWait(path), body, connect) }()
 	}
 	begin()
-	turn := time.NewTicker(share)
+	turn := time.NewTimer(share + c.waitLeft())
 	defer turn.Stop()
 	var failed []string
+	var unavailable reply // the last 503, which says more than a failed connection
 	for {
 		select {
 		case <-turn.C:
-			if reads && next < len(endpoints) {
+			if safe && next < len(endpoints) {
 				begin()
+				turn.Reset(share + c.waitLeft())
 			}
 			continue
 		case r := <-replies:
 			running--
-			if r.final() {
+			if c.repeats && r.status == http.StatusServiceUnavailable {
+				unavailable = r
+			} else if r.final() {
 				c.answers.Store(&r.endpoint)
-				return r.out, r.err
+				return r
 			}
 			failed = append(failed, fmt.Sprintf("%s: %s", r.endpoint, reason(r.err)))
-			if method == http.MethodPost && !reads && r.sent { // another node might do it a second time
-				return nil, fmt.Errorf("%w: %s: the change may have been applied: check before you retry", ErrUnreachable, strings.Join(failed, "; "))
+			if method == http.MethodPost && !safe && r.sent { // another node might do it a second time
+				const advice = "the change may have been applied: check before you retry"
+				return reply{err: fmt.Errorf("%w: %s: %s", ErrUnreachable, strings.Join(failed, "; "), advice)}
 			}
 		}
 		switch {
 		case next < len(endpoints) && ctx.Err() == nil:
 			begin()
-			turn.Reset(share)
+			turn.Reset(share + c.waitLeft())
+		case running == 0 && unavailable.err != nil:
+			return unavailable
 		case running == 0:
-			return nil, fmt.Errorf("%w: %s", ErrUnreachable, strings.Join(failed, "; "))
+			return reply{err: fmt.Errorf("%w: %s", ErrUnreachable, strings.Join(failed, "; "))}
 		}
 	}
 }
@@ -116,15 +141,15 @@ func (c *Client) try(ctx context.Context, method, endpoint, path string, body []
 			}
 		},
 	}
-	r.out, r.err = c.send(httptrace.WithClientTrace(ctx, &trace), method, endpoint+path, body)
+	r.status, r.out, r.err = c.send(httptrace.WithClientTrace(ctx, &trace), method, endpoint+path, body)
 	r.sent = sent.Load()
 	return r
 }
 
-func (c *Client) send(ctx context.Context, method, target string, body []byte) ([]byte, error) {
+func (c *Client) send(ctx context.Context, method, target string, body []byte) (status int, _ []byte, _ error) {
 	req, err := c.newRequest(ctx, method, target, bytes.NewReader(body))
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 	req.Header.Set("Accept", "application/json, application/problem+json")
 	if body != nil {
@@ -141,15 +166,15 @@ func (c *Client) send(ctx context.Context, method, target string, body []byte) (
 	}
 	resp, err := c.opt.HTTP.Do(req)
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 	defer resp.Body.Close()
 	out, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 	if resp.StatusCode >= 300 && !failingProbe(resp) {
-		return nil, problemOf(resp, out)
+		return resp.StatusCode, nil, problemOf(resp, out)
 	}
-	return out, nil
+	return resp.StatusCode, out, nil
 }

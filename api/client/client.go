@@ -62,6 +62,10 @@ type Client struct {
 	socket string
 	// review is nil, or the argument of Reviewing.
 	review func(context.Context, view.Change) error
+	// repeats says that requests are safe to repeat, so a 503 or a slow endpoint is a reason to try the next one.
+	repeats bool
+	// waitUntil is the end of the time for which a node may delay its response. Each attempt sends the rest as wait.
+	waitUntil time.Time
 }
 
 // New checks the endpoints. It does not connect.
@@ -114,11 +118,16 @@ func (c *Client) CloseIdle() { c.opt.HTTP.CloseIdleConnections() }
 // Raw sends a request to the first endpoint that can be reached and returns
 // the body. path begins with a slash. A problem of the server is a *Problem.
 func (c *Client) Raw(ctx context.Context, method, path string, query url.Values, in any) ([]byte, error) {
+	r := c.request(ctx, method, path, query, in)
+	return r.out, r.err
+}
+
+func (c *Client) request(ctx context.Context, method, path string, query url.Values, in any) reply {
 	var body []byte
 	if in != nil {
 		var err error
 		if body, err = json.Marshal(in); err != nil {
-			return nil, fmt.Errorf("encode the request: %w", err)
+			return reply{err: fmt.Errorf("encode the request: %w", err)}
 		}
 	}
 	if c.opt.Tenant != "" && !strings.HasPrefix(path, PathOperations) { // operations belong to the cluster
@@ -129,25 +138,25 @@ func (c *Client) Raw(ctx context.Context, method, path string, query url.Values,
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}
-	timeout := c.opt.Timeout
+	timeout := c.opt.Timeout + c.waitLeft()
 	if path == PathEffects {
 		timeout = effectsTimeout
 	} else if c.review != nil && method != http.MethodGet {
 		if err := c.review(ctx, view.Change{Method: method, Path: path, Body: body}); err != nil {
-			return nil, err
+			return reply{err: err}
 		}
 	}
 	caller, err := c.withToken(ctx) // renewing a token does not use up the request's time
 	if err != nil {
-		return nil, err
+		return reply{err: err}
 	}
 	timed, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	out, err := caller.ask(timed, method, path, body)
-	if err != nil && ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+	r := caller.ask(timed, method, path, body)
+	if r.err != nil && ctx.Err() != nil {
+		return reply{err: context.Cause(ctx)}
 	}
-	return out, err
+	return r
 }
 
 // reason is the part of an error of net/http that is not the request again.

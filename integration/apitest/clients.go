@@ -2,6 +2,7 @@ package apitest
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/flotilla-mqtt/flotilla/api/view"
@@ -106,14 +107,19 @@ func (f *Node) PurgeInboxMessage(_ context.Context, id string, _ uint64, _ strin
 	return view.Purged{ClientID: id, Purged: 1}, f.Err
 }
 
-// BeginPublish implements api.MessageAdmin.
+// StoresIdempotencyKeys implements api.MessageAdmin.
+func (f *Node) StoresIdempotencyKeys() bool { return f.StoresKeys }
+
+// BeginPublish reports a message as replayed if an earlier one had its idempotency key.
 func (f *Node) BeginPublish(_ context.Context, m *view.Message) func() (view.Published, error) {
+	replayed := m.IdempotencyKey != "" &&
+		slices.ContainsFunc(f.Published, func(old view.Message) bool { return old.IdempotencyKey == m.IdempotencyKey })
 	f.Published = append(f.Published, *m)
 	return func() (view.Published, error) {
 		if m.Topic == "full" {
 			return view.Published{}, view.ErrLimitExceeded
 		}
-		return view.Published{ReasonCode: 16, Reason: "no matching subscribers"}, f.Err
+		return view.Published{ReasonCode: 16, Reason: "no matching subscribers", Replayed: replayed}, f.Err
 	}
 }
 

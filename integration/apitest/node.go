@@ -26,6 +26,8 @@ type Node struct {
 
 	Err      error // the result of most methods that can fail
 	NoQuorum bool
+	// StoresKeys is the result of StoresIdempotencyKeys.
+	StoresKeys bool
 
 	Queries    []view.Query      // of the lists
 	EventQuery *view.EventQuery  // gets the query of a stream of events, unless it is nil
@@ -34,12 +36,14 @@ type Node struct {
 	Kicked     []byte // reason codes
 
 	// Mu guards the following fields.
-	Mu          sync.Mutex
-	Calls       []string // the IDs that were looked up, and the arguments of changes
-	Keys        []view.APIKey
-	hashes      map[string][]byte
-	MayHaveKeys bool // the node cannot rule out that there are keys
-	Audited     []view.AuditEntry
+	Mu           sync.Mutex
+	Calls        []string // the IDs that were looked up, and the arguments of changes
+	Keys         []view.APIKey
+	hashes       map[string][]byte
+	MayHaveKeys  bool // the node cannot rule out that there are keys
+	Audited      []view.AuditEntry
+	Commands     []view.AddressedCommand
+	ReceiptItems []view.Receipt
 }
 
 // New returns a node in a cluster of two nodes with something of everything.

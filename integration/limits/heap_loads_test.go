@@ -237,6 +237,11 @@ func messageLoads() []heapLoad {
 		{name: "delayed messages", n: 200, each: steps(publishes("$delayed/3600/~", 100, false))},
 		{name: "deduplication IDs", n: 200, covers: "state.Dedup",
 			before: steps(`POST /streams {"max_age_s":7200,"name":"x","filter":"a/#","dedup_window_s":3600}`), each: steps(publishes("a/~", 1, false))},
+		{name: "idempotency keys", n: 200, covers: "state.Publish", each: steps(`POST+key /messages {"topic":"a/~","payload":"x"}`)},
+		{name: "pending commands", n: 50, each: steps(offline("a/~", 1), `PUT /sessions/x~/commands/a {"topic":"a","payload":"`+text(500)+`"}`,
+			`POST /commands [{"client":"x~","id":"b","topic":"a"},{"client":"x~","id":"c","topic":"a"}]`)},
+		{name: "final receipts", n: 200, covers: "state.Command", each: steps(`DELETE /sessions/x~/commands/a`,
+			`PUT /sessions/x~/commands/`+text(128)+` {"topic":"a/`+text(500)+`"}`, `GET /sessions/x~/commands/a?wait=1s`)},
 		{name: "rejected jobs", n: 50, covers: "state.Linked state.Shelf state.Dead",
 			before: steps(declareQueue, action(func(n *heapNode, id string) error {
 				c, err := mqttc.Dial(n.t.Context(), mqttc.Options{URL: n.MQTTAddr(), ClientID: id, SessionExpiry: 3600, ManualAck: true,

@@ -190,7 +190,7 @@ func readEverything(n *heapNode, id string) error {
 	if id[len(id)-1]%2 == 0 {
 		id, node, group = "x0", n.ID, "1"
 	}
-	names := strings.NewReplacer("nodes/{id}", "nodes/"+node, "groups/{id}", "groups/"+group, "{id}", id, "{topic}", id)
+	names := strings.NewReplacer("nodes/{id}", "nodes/"+node, "groups/{id}", "groups/"+group, "{id}", id, "{topic}", id, "{command}", id)
 	queries := map[string]string{
 		"test-rules": "?action=publish&topic=" + id, "get-client-history": "?client=" + id,
 		"list-message-history": "?client=" + id, "trace": "?client=" + id,

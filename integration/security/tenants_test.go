@@ -155,6 +155,9 @@ func TestATenantsKeyOnEveryRoute(t *testing.T) {
 	e.furnishStreams("default", secret)
 	e.furnishStreams(secret, secret)
 	e.furnishStreams("acme", "own")
+	for _, receipt := range []string{"same/commands/" + secret, "same/commands/" + secret + "?tenant=" + secret, "own/commands/own?tenant=acme"} {
+		e.must("DELETE", "/sessions/"+receipt, "") // leaves a receipt, and sends nothing
+	}
 	before := e.inventory("default") + e.inventory(secret)
 	e.walk(key)
 	if after := e.inventory("default") + e.inventory(secret); after != before {
@@ -268,7 +271,7 @@ func (e *estate) try(key, method, pattern, body string) {
 		works = works || status < 300
 		switch foreign := leaks(path); {
 		case !foreign && leaks(text), status >= 500,
-			foreign && status < 300 && !strings.Contains(path, "/explain/"),
+			foreign && status < 300 && !strings.Contains(path, "/explain/") && !strings.Contains(path, "/commands"), // any client ID works
 			foreign && strings.Contains(text, `":"`+secret+`"`) && strings.Contains(text, `"epoch"`):
 			e.Errorf("%s %s: %d %s", method, path, status, text)
 		}

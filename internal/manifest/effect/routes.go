@@ -57,6 +57,9 @@ func routes() []route {
 		"POST /messages", "POST /streams", "POST /sessions/import",
 		"POST /streams/{id}/backfill", "POST /shares/{id}/retry", "POST /shares/{id}/retry/{message}",
 		"POST /shares/{id}/retry-now",
+		"POST /commands", "PUT /sessions/{id}/commands/{command}",
+		// A backend withdraws its own command, and the receipt reports the effect. Its key may not ask for a prediction.
+		"DELETE /sessions/{id}/commands/{command}",
 		// Nobody has the new credentials yet, and join tokens do not concern clients.
 		"POST /tenants", "POST /apikeys", "POST /join-tokens", "DELETE /join-tokens/{id}",
 		// The permissions stay with the authorizer and the ACL, which sees real topics.
