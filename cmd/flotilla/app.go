@@ -74,7 +74,7 @@ func newApp(in io.Reader, out, errOut io.Writer) *app {
 		},
 		Commands: []*cli.Command{
 			a.initCommand(), a.joinCommand(), a.startCommand(), a.devCommand(), a.configCommand(), a.migrateCommand(),
-			a.pubCommand(), a.subCommand(), a.benchCommand(), connectCommand(),
+			a.pubCommand(), a.subCommand(), a.deviceCommand(), a.benchCommand(), connectCommand(),
 			a.userCommand(), a.aclCommand(), a.tenantCommand(), a.banCommand(), a.apikeyCommand(), a.auditCommand(),
 			a.shareCommand(), a.streamCommand(), a.backfillCommand(), a.delayedCommand(),
 			a.clientCommand(), a.sessionCommand(), a.subscriptionCommand(), a.retainedCommand(),

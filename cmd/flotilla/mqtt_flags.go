@@ -150,12 +150,23 @@ func topicAlias(list []string) (alias uint16, rest []string, err error) {
 
 // properties reads -D name=value into what travels with a message.
 func properties(list []string) (props []byte, expiry uint32, hasExpiry bool, err error) {
-	var m mqtt.MessageProps
+	m, expiry, hasExpiry, err := messageProperties(list)
+	if err != nil {
+		return nil, 0, false, err
+	}
+	if props, err = m.Append(nil); err != nil {
+		return nil, 0, false, failf(exitUsage, "-D: %w", err)
+	}
+	return props, expiry, hasExpiry, nil
+}
+
+// messageProperties parses the values of -D.
+func messageProperties(list []string) (m mqtt.MessageProps, expiry uint32, hasExpiry bool, err error) {
 	for _, p := range list {
 		name, value, ok := strings.Cut(p, "=")
 		switch {
 		case !ok:
-			return nil, 0, false, usagef("-D %s: expected NAME=VALUE", p)
+			return m, 0, false, usagef("-D %s: expected NAME=VALUE", p)
 		case strings.HasPrefix(name, "user."):
 			m.UserProperties = append(m.UserProperties, mqtt.UserProperty{Key: name[len("user."):], Value: value})
 		case name == "content-type":
@@ -169,21 +180,18 @@ func properties(list []string) (props []byte, expiry uint32, hasExpiry bool, err
 		case name == "message-expiry":
 			d, err := config.ParseDuration(value)
 			if err != nil {
-				return nil, 0, false, usagef("-D message-expiry: %w", err)
+				return m, 0, false, usagef("-D message-expiry: %w", err)
 			}
 			expiry, hasExpiry = uint32((d+time.Second-1)/time.Second), true
 		default:
-			return nil, 0, false, &codedError{
+			return m, 0, false, &codedError{
 				code: exitUsage, err: fmt.Errorf("-D %s: unknown property", p),
 				hint: "supported properties: content-type, response-topic, correlation-data, " +
 					"payload-format=utf8|bytes, message-expiry, topic-alias, user.NAME",
 			}
 		}
 	}
-	if props, err = m.Append(nil); err != nil {
-		return nil, 0, false, failf(exitUsage, "-D: %w", err)
-	}
-	return props, expiry, hasExpiry, nil
+	return m, expiry, hasExpiry, nil
 }
 
 // brokerHint is for who knows other MQTT clients: these take a host and a port.

@@ -20,7 +20,7 @@ import (
 
 // addTenantFlags gives --tenant to the commands that are about one tenant.
 func addTenantFlags(root []*cli.Command) {
-	const subjects = "user acl ban client top session subscription share stream backfill delayed retained apikey events history explain trace"
+	const subjects = "user acl ban client command top session subscription share stream backfill delayed retained apikey events history explain trace"
 	parents := []*cli.Command{find(find(root, "sn").Subcommands, "topic")}
 	for name := range strings.FieldsSeq(subjects) {
 		parents = append(parents, find(root, name))
@@ -42,8 +42,8 @@ const tenantKeysHelp = `The quota keys limit the tenant as a whole. 0 means no l
   quota.connections=N   quota.sessions=N     quota.subscriptions=N    quota.users=N
   quota.messages=N/s    quota.bytes=SIZE/s   quota.inbox_bytes=SIZE   quota.retained_bytes=SIZE
 
-quota.inbox_bytes covers queues, streams and delayed messages. The client keys limit each
-client of the tenant.
+quota.inbox_bytes covers queues, streams, delayed messages and receipts. The client keys
+limit each client of the tenant.
 
   client.messages=N/s   client.bytes=SIZE/s  client.packet_size=SIZE  client.logins=N/min
 

@@ -5,6 +5,7 @@ import { tenant } from "./address.js";
 import { get, may, path } from "./api.js";
 import { auditedRead } from "./audit.js";
 import { ban } from "./bans.js";
+import { commands } from "./commands.js";
 import { clientState, counters } from "./counters.js";
 import { h } from "./dom.js";
 import { losses, ofClient } from "./drops.js";
@@ -141,6 +142,7 @@ export function client({ id, cursor }) {
         ({ topic }) => topic && live(() => diagnose(id, topic), 3)))),
     card("Session queue",
       may("operator") ? explained(inbox(id), 3) : soft("Viewing messages requires the operator role.")),
+    commands(id),
     timeline(id),
     card("Latest events", recent({ client: id, limit: 8 })),
   ];

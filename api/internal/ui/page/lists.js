@@ -12,10 +12,10 @@ const pageSize = 50;
 /** The cursor of the page before, by list and cursor. The API pages forward only. */
 const before = new Map();
 
-/** One page of a list. A search is costly, so it is not repeated by the clock. */
-export function paged(route, query, cols, { searching, empty, warn } = {}) {
+/** One page of a list. A search is costly, so it is not repeated by the clock. param names the cursor in the address. */
+export function paged(route, query, cols, { searching, empty, warn, param = "cursor" } = {}) {
   const { cursor = "" } = query, address = location.hash;
-  const step = (text, at) => h("a", { href: changed({ cursor: at }) }, text);
+  const step = (text, at) => h("a", { href: changed({ [param]: at }) }, text);
   const read = at => list(route, { ...query, cursor: at, limit: pageSize });
   return live(async () => {
     let page = await read(cursor);
