@@ -37,6 +37,8 @@ func TestTaskPages(t *testing.T) {
 		{page{path: "docs/admin-api.md", prelude: startNode, tools: []string{"curl", "openssl"}}, []string{"401"}},
 		{page{path: "docs/backends.md", prelude: startNode, tools: []string{"curl"}},
 			[]string{"update-now", "session/dev-7 purged: 1 dropped, 0 remaining"}},
+		{page{path: "docs/commands.md", prelude: startNode, tools: []string{"curl"}},
+			[]string{"START", "UPDATE v2", "command/charger-8/start-42 undelivered (cancelled)", "commands: 1 queued, 0 repeated, 0 failed"}},
 		{page{path: "docs/monitoring.md", prelude: startNode, tools: []string{"curl"}}, []string{"flotilla_ready 1"}},
 		{page{path: "docs/history.md", prelude: startNode, tools: []string{"curl"}}, nil},
 		{page{path: "docs/configuration.md", prelude: startNode}, nil},
