@@ -103,6 +103,8 @@ type Event struct {
 	Stream *StreamFields `json:"stream,omitempty"`
 	// Change is set exactly for the kinds of change.go.
 	Change *ChangeFields `json:"change,omitempty"`
+	// Command is set exactly for the kinds of command.go.
+	Command *CommandFields `json:"command,omitempty"`
 
 	// Props is a digest of the properties. An MQTT 5 packet without properties has a digest too, so Props is
 	// empty only if the client cannot see or does not record them.

@@ -30,6 +30,8 @@ type index struct {
 	observed []*Event
 	// streamEvents have an index of their own.
 	streamEvents []*Event
+	// commandEvents are those of command.go, which also reads backups.
+	commandEvents, backups []*Event
 	// matching caches the subscriptions of a client that match a topic, interest the clients that have any.
 	matching map[matchKey][]*subscription
 	interest map[string][]int32
@@ -163,6 +165,10 @@ func (x *index) add(e *Event) error {
 		x.streamEvents = append(x.streamEvents, e)
 		return nil
 	}
+	if e.Command != nil {
+		x.commandEvents = append(x.commandEvents, e)
+		return nil
+	}
 	switch e.Kind {
 	case Publish:
 		key := msgKey{e.Client, e.Topic, e.Seq}
@@ -225,7 +231,9 @@ func (x *index) add(e *Event) error {
 		if e.Kind == Observed {
 			x.observed = append(x.observed, e)
 		}
-	case Backup, NoQuorum:
+	case Backup:
+		x.backups = append(x.backups, e)
+	case NoQuorum:
 	default:
 		return fmt.Errorf("history: unknown kind %q", e.Kind)
 	}

@@ -62,6 +62,7 @@ type Report struct {
 	Frozen      time.Duration  // in which the clients could do nothing: no limit of time counts it
 	Undrained   []string       // sessions with durable subscriptions that never drained: I1 says nothing of them
 	Streams     StreamCounts
+	Commands    map[string]int // final receipts by state and reason or code, and confirmed keyed publishes
 
 	Observations int // times that a client has seen which value of a changing key was in force
 }
@@ -76,7 +77,7 @@ func CheckSlow(events []Event, standstill time.Duration) (*Report, error) {
 		return nil, err
 	}
 	r := &Report{Count: map[string]int{}, Duplicates: map[string]int{}, Events: len(events), Faults: len(x.faults), Frozen: time.Duration(x.frozenIn(0, math.MaxInt64))}
-	r.Exemptions = map[string]int{}
+	r.Exemptions, r.Commands = map[string]int{}, map[string]int{}
 	x.checkSessions(r)
 	w := x.checkDeliveries(r)
 	x.checkTakeovers(r)
@@ -88,6 +89,7 @@ func CheckSlow(events []Event, standstill time.Duration) (*Report, error) {
 	x.checkShares(r, w.seen)
 	x.checkDropped(r)
 	x.checkChanges(r)
+	x.checkCommands(r)
 	if err := x.checkStreams(r); err != nil {
 		return nil, err
 	}
@@ -132,6 +134,9 @@ func (r *Report) String() string {
 	}
 	if r.Streams != (StreamCounts{}) {
 		fmt.Fprintf(&b, "; streams and queues %+v", r.Streams)
+	}
+	if len(r.Commands) > 0 {
+		fmt.Fprintf(&b, "; commands %v", r.Commands)
 	}
 	if len(r.Exemptions) > 0 {
 		fmt.Fprintf(&b, "; exemptions by row of docs/reliability.md %v", r.Exemptions)

@@ -140,7 +140,7 @@ func bugs() []bug {
 		{name: "peer-forgets", does: "a node does not remember what another one has confirmed, whose disk is older when it comes back", by: []simRun{directed("TestOlderDisk"), seeds()}},
 		{name: "run-unchecked", does: "nobody looks whether a node runs already when a copy of it asks to be let in", by: []simRun{directed("TestCopyBesideOriginal"), seeds()}},
 		{name: "replay-applied-again", does: "entries that were applied are applied again after a restart", by: []simRun{directed("TestSnapshots"), seeds()}},
-	}, guaranteeBugs(), streamBugs(), siteBugs())
+	}, guaranteeBugs(), streamBugs(), commandBugs(), siteBugs())
 }
 
 // pauseBug needs real processes, so it is not in the list above.

@@ -33,6 +33,8 @@ type mix struct {
 	broadcastThreshold int
 	// streams adds the workload of streams, declared queues and delayed messages.
 	streams bool
+	// commands adds the workload of device commands and idempotency keys.
+	commands bool
 	// quorumLoss begins the faults with a long loss of every quorum.
 	quorumLoss bool
 	// fullStop stops all nodes for a while before the backup of a restore run.
@@ -95,6 +97,7 @@ func vary(o Options) Options {
 	m.reportOnly = o.Seed/20%2 == 1
 	m.broadcastThreshold = []int{0, 0, 1, 2}[rng.IntN(4)]
 	m.streams = o.Seed%11 != 2 && o.Seed%11 != 7 // some runs of every kind cover a cluster that has none
+	m.commands = true
 	m.drawFeatures(o.Seed)
 	o.mix = m
 	return o

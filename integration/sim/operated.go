@@ -27,7 +27,7 @@ func operate(o Options) Options {
 	if m.streams = o.Seed%4 == 0; m.streams {
 		m.name, m.duration = m.name+", streams", faultTime/2
 	}
-	if o.Seed%8 == 0 {
+	if m.commands = !m.streams; o.Seed%8 == 0 {
 		m.name, m.idleLanes = m.name+", no faults", 2
 	}
 	only, all := os.Getenv("FLOTILLA_SIM_KNOBS"), knobs()
@@ -79,6 +79,7 @@ func (w *World) runOperated() {
 	}
 	l.addErrands()
 	l.addOperatedClients()
+	l.addBackends(w.newBackends())
 	w.startStreams()
 	l.Start()
 	time.Sleep(calmStart)

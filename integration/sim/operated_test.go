@@ -32,6 +32,10 @@ func inOtherParts() map[string][2]string {
 		"POST /shares/{id}/retry/{message}": {load + "operator.go", ".RetryDeadLetters("},
 		"POST /shares/{id}/rewind":          {load + "queues.go", ".RewindGroup("},
 		"POST /streams/{id}/backfill":       {load + "backfill.go", ".StartBackfill("},
+
+		"PUT /sessions/{id}/commands/{command}":    {"commands.go", ".BeginCommand("},
+		"POST /commands":                           {"commands.go", ".BeginCommand("},
+		"DELETE /sessions/{id}/commands/{command}": {"commands.go", ".CancelCommand("},
 	}
 }
 
@@ -62,6 +66,7 @@ func leftOut() map[string]string {
 		"share.max_bytes":            fullness,
 		"inbox.drop_oldest_for":      "The checker knows one overflow policy for all sessions.",
 		"share.kept_overflow":        fullness,
+		"commands.keep":              "The checker needs every receipt until the end of a run.",
 		"journal.exclude_tenants":    "The journal is off, because it writes to the real disk.",
 
 		"PATCH /acls":                          "The clients need the default allow, and the checker does not evaluate rules.",

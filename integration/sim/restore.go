@@ -48,6 +48,7 @@ func (w *World) runRestore(dir string) *World {
 	for _, s := range l.subs {
 		next.adopt(s.client)
 	}
+	resumed.addBackends(l.backends)
 	resumed.Start()
 	time.Sleep(time.Second)
 	next.disturb(time.Now().Add(opt.mix.duration))
@@ -77,6 +78,7 @@ func (l *Workload) runUntilLost() ([]byte, error) {
 	}
 	l.subs = append(w.newFleet(), w.newSubscriber("s-all", "q/#", 2), w.newSubscriber("m-1", crewFilter, 2))
 	addExpiry(l)
+	l.addBackends(w.newBackends())
 	operator := w.newClient("operator")
 	if w.startStreams(); w.streams != nil {
 		time.Sleep(2 * time.Second) // so that the backup has cursors and dead letters

@@ -24,7 +24,7 @@ func TestSplits(t *testing.T) {
 		if o.Seed%3 == 0 {
 			o.CrashVoters = 10
 		}
-		o.mix.streams = true
+		o.mix.streams, o.mix.commands = true, true
 		w := NewWorld(t, o)
 		w.Run(faultTime)
 		t.Logf("splits: %d planned, %d committed, %d thawed", w.splits.count("planned"), w.splits.count("committed"), w.splits.count("thawed"))

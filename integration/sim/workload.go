@@ -37,6 +37,8 @@ type Workload struct {
 	readers []*reader
 	mortals []*mortal
 	events  *eventWatcher // nil without Options.ClientEvents
+	// backends send commands. Each has a script.
+	backends []*backend
 	// scripts are the clients of the scenarios. Each returns soon after stop is closed.
 	scripts []func()
 	// retained has the filters whose retained messages are read at the end, to compare the subscribers with them.
@@ -74,6 +76,7 @@ func NewWorkload(w *World) *Workload {
 	l.pubs = append(l.pubs, w.newWriters()...)
 	l.readers = []*reader{w.newReader("r-1"), w.newReader("r-2")}
 	l.mortals, l.retained = w.newMortals(), []string{willFilter}
+	l.addBackends(w.newBackends())
 	for _, add := range w.opt.mix.scenarios {
 		add(l)
 	}
