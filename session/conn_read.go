@@ -99,6 +99,7 @@ func (c *Conn) resumeAfterInput() (progress bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.inbound.reportAcceptedLocked()
+	c.sender.hurryAnswerLocked()
 	if sc := &c.scheduler; c.sender.progress == ackedEarlier {
 		_, inFlight := c.sender.win.Oldest()
 		progress = inFlight && c.sender.worker || !inFlight && sc.inbox.exists && (sc.inbox.due || sc.pumping)

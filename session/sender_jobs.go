@@ -27,6 +27,7 @@ const (
 type openJobs struct {
 	list     []openJob // ordered by seq
 	checking bool      // the commands of Server.ConfirmOverdue are in flight
+	received uint64    // the entry of the last PUBACK since hurryAnswerLocked, or 0
 }
 
 type openJob struct {
@@ -86,6 +87,20 @@ func (s *sender) openJobLocked(seq uint64) {
 	}
 	held, _ := s.life.listened.held(s.now())
 	s.jobs.list = append(s.jobs.list, openJob{seq: seq, held: held})
+}
+
+// hurryAnswerLocked precedes a wait for input. A PUBACK gets no reply that could carry its TCP acknowledgement, and until
+// that arrives, about 40 ms later, Nagle's algorithm keeps the job's answer in the worker's kernel.
+func (s *sender) hurryAnswerLocked() {
+	if s.jobs == nil {
+		return
+	}
+	if _, open := s.jobs.find(s.jobs.received); open {
+		if tcp, ok := s.nc.(interface{ AckNow() }); ok {
+			tcp.AckNow()
+		}
+	}
+	s.jobs.received = 0
 }
 
 // awaitedLocked counts the acknowledgements that the client owes. A job needs a PUBACK and an answer.

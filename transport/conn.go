@@ -109,6 +109,10 @@ func (c *Conn) Waited() (age time.Duration, closed bool) {
 	return socket.Waited(c.t.raw)
 }
 
+// AckNow acknowledges the input so far at the TCP level, also below TLS and WebSocket. A client that uses Nagle's
+// algorithm holds back its next small write until then.
+func (c *Conn) AckNow() { socket.AckNow(c.t.raw) }
+
 // HandshakeDeadline is when the handshake, CONNECT included, must be over. The
 // read deadline stands at it until the owner sets another.
 func (c *Conn) HandshakeDeadline() time.Time { return c.t.deadline }

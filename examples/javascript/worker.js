@@ -1,6 +1,7 @@
 // Does the jobs of a queue with explicit answers, one at a time. After SIGINT or SIGTERM it finishes the current job
 // and releases the others.
 
+import { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import mqtt from "mqtt";
@@ -73,6 +74,8 @@ async function serve(address) {
     connectTimeout: 10_000,
     reconnectPeriod: 0,
   });
+  // Without this, an answer can wait 40 ms for the TCP acknowledgement of the job's PUBACK.
+  if (client.stream instanceof Socket) client.stream.setNoDelay(true);
   client.on("message", (_topic, _payload, packet) => {
     current = current.then(() => answer(client, packet, leaving));
   });

@@ -9,6 +9,7 @@ import itertools
 import logging
 import queue
 import signal
+import socket
 import sys
 import threading
 import time
@@ -60,6 +61,11 @@ def check_answer(code: ReasonCode) -> None:
         log.warning("the answer has not counted, so the job can run again: %s", code)
 
 
+def set_no_delay(sock: object) -> None:
+    if isinstance(sock, socket.socket):  # with or without TLS
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+
 def serve(subscription: str, address: str) -> None:
     """Works until the connection closes. The queue then takes back the jobs that have no answer."""
     inbox = queue.SimpleQueue[mqtt.MQTTMessage | ReasonCode]()  # the queue's --prefetch bounds it
@@ -71,6 +77,8 @@ def serve(subscription: str, address: str) -> None:
     client.on_publish = lambda _client, _data, _mid, code, _props: check_answer(code)
     client.on_unsubscribe = lambda *_: unsubscribed.set()
     client.on_disconnect = lambda *_: closed.set()
+    # Without this, an answer can wait 40 ms for the TCP acknowledgement of the job's PUBACK.
+    client.on_socket_open = lambda _client, _data, sock: set_no_delay(sock)
     host, port = address.rsplit(":", 1)
     client.connect(host, int(port), keepalive=10)
     client.subscribe(subscription, qos=1)

@@ -67,7 +67,7 @@ func answer(ctx context.Context, client *paho.Client, job *paho.Publish, stoppin
 
 // serve works until the connection closes. The queue then takes back the jobs that have no answer.
 func serve(ctx context.Context, stop <-chan struct{}, subscription, address string) error {
-	conn, err := net.DialTimeout("tcp", address, 5*time.Second)
+	conn, err := net.DialTimeout("tcp", address, 5*time.Second) // Go sets TCP_NODELAY, so no answer waits for a TCP acknowledgement
 	if err != nil {
 		return err
 	}
