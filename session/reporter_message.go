@@ -151,6 +151,7 @@ func (rp *reporter) recordCopyLocked(kind journal.Kind, o *outgoing, why dropRea
 	switch d := o.entry; {
 	case d != nil:
 		rec.Sequence, rec.Share, rec.Flags = d.Seq, d.Share, flagIf(d.Shared || d.Share != "", journal.Shared)
+		rec.Flags |= flagIf(o.msg.Explicit, journal.Job)
 	case o.fanout != nil:
 		rec.Flags = recording.CopyFlags(len(o.fanout.hits))
 	case o.share != "":

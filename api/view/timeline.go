@@ -60,10 +60,10 @@ type HistoryGap struct {
 type HistoryRecord struct {
 	At        time.Time `json:"at" doc:"When it happened, by the clock of the node."`
 	Node      string    `json:"node" doc:"The node that recorded it."`
-	Kind      string    `json:"kind" doc:"Stable name: connected, rejected, subscribed, unsubscribed, denied, throttled, disconnected, woke, hint, published, queued, delivered, acknowledged, dropped, expired, event or omitted. Later versions may add others."`
+	Kind      string    `json:"kind" doc:"Stable name: connected, rejected, subscribed, unsubscribed, denied, throttled, disconnected, woke, hint, published, queued, delivered, acknowledged, attempt, dropped, expired, event or omitted. Later versions may add others."`
 	Text      string    `json:"text" doc:"What happened, in plain sentences. It may change between versions."`
 	Problem   bool      `json:"problem,omitempty" doc:"Something failed, was refused or was lost."`
-	Client    string    `json:"client,omitempty" doc:"Client ID. For a message that is queued, delivered, acknowledged, dropped or expired, it is the subscriber."`
+	Client    string    `json:"client,omitempty" doc:"Client ID. For a message that is queued, delivered, acknowledged, dropped or expired, it is the subscriber. For an attempt or a dead letter, it is the worker, if there is one."`
 	Publisher string    `json:"publisher,omitempty" doc:"Client ID of the message's publisher."`
 	User      string    `json:"user,omitempty" doc:"User name."`
 	Peer      string    `json:"peer,omitempty" doc:"The client's address."`
@@ -101,7 +101,7 @@ type Recipient struct {
 // MessageFate is one publish and what became of it.
 type MessageFate struct {
 	Publish    HistoryRecord   `json:"publish"`
-	Outcome    string          `json:"outcome" doc:"Stable name: refused, no_subscriber, dropped, expired, unacknowledged, queued, delivered, acknowledged, summarized or unknown. With several subscribers, it is the first of these that applies to any. It is summarized if the journal only counted some of them."`
+	Outcome    string          `json:"outcome" doc:"Stable name: refused, no_subscriber, dropped, expired, dead_letter, retrying, unanswered, unacknowledged, queued, delivered, acknowledged, summarized or unknown. With several subscribers, it is the first of these that applies to any. It is summarized if the journal only counted some of them. A job with explicit answers is acknowledged only if its worker has answered done."`
 	Cause      string          `json:"cause" doc:"What became of the message and why, in plain sentences. It may change between versions."`
 	Problem    bool            `json:"problem" doc:"The message did not reach all of its subscribers, or it had none."`
 	Uncertain  bool            `json:"uncertain,omitempty" doc:"Records that would change the outcome may be missing, so it is neither good nor bad."`
@@ -118,6 +118,9 @@ const (
 	OutcomeNoSubscriber   = "no_subscriber"
 	OutcomeDropped        = "dropped"
 	OutcomeExpired        = "expired"
+	OutcomeDeadLetter     = "dead_letter"
+	OutcomeRetrying       = "retrying"
+	OutcomeUnanswered     = "unanswered"
 	OutcomeUnacknowledged = "unacknowledged"
 	OutcomeQueued         = "queued"
 	OutcomeDelivered      = "delivered"

@@ -30,6 +30,8 @@ const (
 	Dropped      Kind = 19 // Reason says why
 	Expired      Kind = 20 // the message expired before it was delivered
 	Queued       Kind = 21 // the message was appended to the subscriber's queue
+	// Attempt says how a delivery of a job with explicit answers has ended, as its queue has committed it. Client is the worker.
+	Attempt Kind = 25
 )
 
 // Tallies are message records that users do not see. They let a reader check that it has found every copy of a
@@ -89,6 +91,8 @@ func (k Kind) String() string {
 		return "expired"
 	case Queued:
 		return "queued"
+	case Attempt:
+		return "attempt"
 	case Routed:
 		return "routed"
 	case Matched:
@@ -146,6 +150,7 @@ const (
 	NewCopy                          // the record is the first of a copy that a target made
 	OnlyCopy                         // with NewCopy: the target made no other copy, and writes no Matched record
 	HasTargets                       // Targets is known, even if it is 0
+	Job                              // the queue has explicit answers, so an acknowledgement only confirms receipt
 )
 
 // Record is one entry of the journal. Fields that are zero take no space on disk.

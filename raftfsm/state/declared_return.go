@@ -83,6 +83,9 @@ func (ss *session) returnExpired(s *Shard, seq uint64) bool {
 // judgeReturned decides the fate of a job that a member has returned.
 func (sh *share) judgeReturned(s *Shard, num uint64, c *command.ShareSettle) {
 	q, f, why := sh.declared, c.Failure, DeadReason(0)
+	if q.ExplicitAck && f != command.FailedDenied && f != command.FailedUnconfirmed { // their dead letter says it all
+		sh.witnessJob(s, num, Fate{Kind: FateReturned, Worker: c.Member.ClientID, Failure: f})
+	}
 	switch {
 	case f == command.FailedDenied:
 		why = DeadDenied

@@ -413,6 +413,9 @@ func (s *Shard) applyShareSettle(c *command.ShareSettle) command.ResultCode {
 		return command.OK
 	}
 	for _, num := range m.take(c.Done) {
+		if sh.options().ExplicitAck {
+			sh.witnessJob(s, num, Fate{Kind: FateDone, Worker: m.client})
+		}
 		sh.forgetJob(s, num)
 		sh.declared.finish(s, m)
 		sh.assigned--

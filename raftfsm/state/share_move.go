@@ -33,7 +33,10 @@ func (s *Shard) moveWaiting(from managedQueue, num uint64, put func(*message)) (
 // retry queues a dead letter again, and restarts its Message Expiry Interval.
 func (sh *share) retry(s *Shard, msg *message) {
 	m, _ := command.DecodeMessage(msg.body) // it was decoded when it was queued
-	sh.add(s, s.msgs.create(msg.body, s.expiryOf(&m), msg.large), 0, nil)
+	num := sh.add(s, s.msgs.create(msg.body, s.expiryOf(&m), msg.large), 0, nil)
+	if sh.watchesDrop(s, num) {
+		s.witnessBody(sh.fate(FateRetried), num, msg.body)
+	}
 }
 
 // expireWaiting handles an expired message that no member has. It returns the extra items that this has cost.
@@ -51,7 +54,7 @@ func (sh *share) expireWaiting(s *Shard, num uint64) int {
 func (sh *share) deadLetter(s *Shard, num uint64, note command.DeadLetter) (extraItems int) {
 	q := sh.declared
 	sh.unshelve(s, num)
-	sh.witnessEntry(s, FateDeadLetter, num)
+	sh.witnessJob(s, num, Fate{Kind: FateDeadLetter, Worker: note.Worker, Dead: DeadReason(note.Reason), Detail: note.Detail})
 	if planted("dead-letter-lost") {
 		return s.moveWaiting(sh, num, func(*message) { s.ledger.completed++ })
 	}

@@ -32,6 +32,9 @@ const (
 	FateDeadLetter                         // it became a dead letter
 	FateRemoved                            // an operator removed it from a shared queue or from its dead letters
 	FateDuplicate                          // a declared queue has seen its ID before
+	FateDone                               // its worker has finished it, in a queue with explicit answers
+	FateReturned                           // it has come back from its worker with Failure, in a queue with explicit answers
+	FateRetried                            // it was a dead letter, and has been queued again
 )
 
 // Fate is what happened to a message in a session queue or a shared queue.
@@ -52,6 +55,14 @@ type Fate struct {
 	Matches int
 	// Share is the shared subscription that assigned the message to the session, if any.
 	Share string
+	// Job marks a queue with explicit answers.
+	Job bool
+	// Worker is the client ID of the member that had a job last, if that is known.
+	Worker  string
+	Failure command.Failure
+	// Dead and Detail say why the message has become a dead letter.
+	Dead   DeadReason
+	Detail string
 }
 
 const (
@@ -111,7 +122,11 @@ func (s *Shard) tellWitness(f Fate) {
 }
 
 func (q *queue) fate(kind FateKind) Fate {
-	return Fate{Kind: kind, Key: q.publicKey(), Shared: !q.traits.ofClient, Offline: q.traits.ofClient && !q.kind.active()}
+	f := Fate{Kind: kind, Key: q.publicKey(), Shared: !q.traits.ofClient, Offline: q.traits.ofClient && !q.kind.active()}
+	if sh, ok := q.kind.(*share); ok {
+		f.Job = sh.options().ExplicitAck
+	}
+	return f
 }
 
 // witnessPublish reports what happened in one queue to the message that is being published.
@@ -137,6 +152,19 @@ func (q *queue) witnessEntry(s *Shard, kind FateKind, seq uint64) {
 		f.Share = shareOf(q.box.holds, seq)
 		s.witnessBody(f, seq, q.bodyForWitness(s, seq))
 	}
+}
+
+// witnessJob reports what happens to a job that is still in its queue, with the fields that f has. It needs no limit on
+// its reads, because each one follows or precedes a read of the same message that every replica makes.
+func (sh *share) witnessJob(s *Shard, num uint64, f Fate) {
+	if !sh.watchesDrop(s, num) {
+		return
+	}
+	f.Key, f.Shared, f.Job = sh.publicKey(), true, sh.options().ExplicitAck
+	s.witnessBody(f, num, s.queues.look(&sh.queue, num, func(read func() ([]byte, error)) []byte {
+		body, _ := read() // after an error, the job is only counted
+		return body
+	}))
 }
 
 // witnessOrigin reports an originated message that has expired.

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"math"
+	"strconv"
 
 	"github.com/flotilla-mqtt/flotilla/cluster/internal/local"
 	"github.com/flotilla-mqtt/flotilla/internal/journal"
@@ -38,17 +39,38 @@ func (gw *Gateway) See(f *state.Fate) {
 	if f.Shared {
 		rec.Flags = journal.Shared
 	}
+	if f.Job {
+		rec.Flags |= journal.Job
+	}
+	if f.Worker != "" {
+		rec.Client, rec.Share = f.Worker, f.Key.ClientID
+	}
 	if f.Count > 0 {
 		rec.Flags |= journal.Summary
 	}
 	if f.Matches > 0 {
 		rec.Flags |= recording.CopyFlags(f.Matches)
 	}
+	switch describeFate(&rec, f); {
+	case rec.Kind == journal.Unwatched:
+		gw.Journal.Append(&rec)
+	case f.Message == nil:
+		gw.recorder.Unnamed(&rec)
+	case rec.Kind == journal.Dropped || rec.Kind == journal.Expired:
+		gw.recorder.OneOfMany(&rec, f.Message)
+	default: // the shard has summarized a large fan-out
+		gw.recorder.Message(&rec, f.Message)
+	}
+}
+
+// describeFate sets the kind and the reason of a record, which is a drop by default.
+func describeFate(rec *journal.Record, f *state.Fate) {
+	if f.Message != nil {
+		rec.QoS = f.Message.QoS
+	}
 	switch f.Kind {
 	case state.FateUnwatched:
 		rec.Kind = journal.Unwatched
-		gw.Journal.Append(&rec)
-		return
 	case state.FateMatched:
 		rec.Kind, rec.Flags = journal.Matched, 0
 	case state.FateQueued:
@@ -66,7 +88,15 @@ func (gw *Gateway) See(f *state.Fate) {
 	case state.FateTooLarge:
 		rec.Reason = local.DropTooLarge
 	case state.FateDeadLetter:
-		rec.Reason = recording.DeadLetter
+		if rec.Reason, rec.Detail = recording.DeadLetter, f.Dead.String(); f.Detail != "" {
+			rec.Detail += ": " + strconv.Quote(recording.WithoutJWT(f.Detail))
+		}
+	case state.FateDone:
+		rec.Kind, rec.Reason = journal.Attempt, recording.JobDone
+	case state.FateReturned:
+		rec.Kind, rec.Reason = journal.Attempt, attemptReason(f.Failure)
+	case state.FateRetried:
+		rec.Kind, rec.Reason = journal.Queued, recording.Retried
 	case state.FateDuplicate:
 		rec.Reason = recording.RepeatedID
 	case state.FateRemoved:
@@ -74,15 +104,23 @@ func (gw *Gateway) See(f *state.Fate) {
 	case state.FateRetainedFull:
 		rec.Reason, rec.Flags = recording.RetainedFull, journal.Retain
 	}
-	if f.Message == nil {
-		gw.recorder.Unnamed(&rec)
-		return
+}
+
+// attemptReason names the cause for which a job has returned to its queue.
+func attemptReason(f command.Failure) string {
+	switch {
+	case f&command.FailedRetry != 0:
+		return recording.JobRetry
+	case f&command.FailedRejected != 0:
+		return recording.JobReject
+	case f&command.FailedReleased != 0:
+		return recording.JobRelease
+	case f&command.FailedTimeout != 0:
+		return recording.JobTimeout
+	case f&command.FailedLost != 0:
+		return recording.JobLost
 	}
-	if rec.QoS = f.Message.QoS; f.Kind == state.FateQueued || f.Kind == state.FateMatched { // the shard has summarized a large fan-out
-		gw.recorder.Message(&rec, f.Message)
-	} else {
-		gw.recorder.OneOfMany(&rec, f.Message)
-	}
+	return recording.JobInterrupted
 }
 
 // recordLost records the end of the connections whose own node cannot. The shard's leader calls it. A client

@@ -14,7 +14,7 @@ type Held struct {
 	names    []byte // the publisher, then the topic
 	topicAt  int
 	share    string
-	shared   journal.Flags
+	flags    journal.Flags
 	id       uint64
 	sequence uint64
 	size     uint32
@@ -36,7 +36,7 @@ func (h *Held) Publisher() string { return unsafe.String(unsafe.SliceData(h.name
 func (h *Held) describe(rec *journal.Record) (topic []byte) {
 	rec.Publisher = h.Publisher()
 	rec.ID, rec.Size, rec.QoS, rec.Share = h.id, h.size, h.qos, h.share
-	rec.Flags |= h.shared | journal.Tallied
+	rec.Flags |= h.flags | journal.Tallied
 	return h.names[h.topicAt:]
 }
 
@@ -92,7 +92,7 @@ func (r *Recorder) Delivered(rec *journal.Record, m *command.Message, f *InFligh
 	}
 	h := heldPool.Get().(*Held)
 	h.hold(m, rec.ID)
-	h.qos, h.sequence, h.share, h.shared = rec.QoS, rec.Sequence, rec.Share, rec.Flags&journal.Shared
+	h.qos, h.sequence, h.share, h.flags = rec.QoS, rec.Sequence, rec.Share, rec.Flags&(journal.Shared|journal.Job)
 	f.byPacketID[rec.PacketID] = h
 	f.bytes += len(h.names) + heldCost
 }

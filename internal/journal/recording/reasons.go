@@ -20,6 +20,20 @@ const (
 	TenantRate   = "tenant_rate"   // the client's tenant exceeded its rate limit
 )
 
+// Reasons in records of the kind journal.Attempt. The first four are the answers of a worker.
+const (
+	JobDone        = "done"
+	JobRetry       = "retry"
+	JobReject      = "reject"
+	JobRelease     = "release" // also if the job could not be sent within its timeout
+	JobTimeout     = "timeout"
+	JobLost        = "connection_lost"
+	JobInterrupted = "interrupted" // the job has returned without a failed attempt
+)
+
+// Retried is the reason with which a dead letter is queued again.
+const Retried = "retried"
+
 var explanations = map[string]string{
 	NoSubscriber:      "no subscription matches the topic",
 	Denied:            "the ACL denies it",

@@ -5,7 +5,7 @@ import { fill, h } from "./dom.js";
 import { count, moment, size } from "./format.js";
 import { live } from "./live.js";
 import {
-  badge, bullets, card, clientLink, heading, name, nodeLink, row, said, soft, table, topicLink,
+  badge, bullets, card, clientLink, heading, name, nodeLink, row, said, shareLink, soft, table, topicLink,
 } from "./parts.js";
 import { gapNote, period, ranged, unanswered } from "./range.js";
 
@@ -75,7 +75,7 @@ function causeOf({ publish, cause, records, matched, recipients = [] }, opened) 
   return h("details", { open: opened.has(key) },
     h("summary", { onclick: () => void (opened.delete(key) || opened.add(key)) }, text),
     recipients.length > 0 && [soft(`Recipients (${recipients.length} of ${matched} recorded)`), bullets(recipients.map(r =>
-      [r.share ? name(r.share) : clientLink(r.client), ": ", r.outcome.replaceAll("_", " ")]))],
+      [r.share ? shareLink(r.share) : clientLink(r.client), ": ", r.outcome.replaceAll("_", " ")]))],
     soft("Records"), bullets(records.map(r => [moment(r.at), " on ", name(r.node), ": ", h("bdi", said(r.text))])));
 }
 

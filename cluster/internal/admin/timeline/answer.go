@@ -67,7 +67,8 @@ func (q *question) selects(r *journal.Record, node string) bool {
 	case q.Own && r.Kind == journal.Event:
 		return r.Reason != "session.resumed" // the record of the connect says so
 	case q.Own:
-		delivery := r.Kind == journal.Queued || r.Kind == journal.Delivered || r.Kind == journal.Acknowledged
+		delivery := r.Kind == journal.Queued || r.Kind == journal.Delivered || r.Kind == journal.Acknowledged ||
+			r.Reason == recording.JobDone
 		return !delivery || r.Client == q.Query.Client || r.Publisher != q.Query.Client
 	case len(q.IDs) > 0:
 		_, found := slices.BinarySearch(q.IDs, r.ID)

@@ -73,13 +73,19 @@ func (st *story) doubt(d *doubts, recipients []*recipient) string {
 	case why != "" || st.summarized():
 		return why
 	case st.unwatched:
-		return "its queue dropped messages while the shard changed its leader"
+		return "its queue dropped or finished messages while the shard changed its leader"
 	}
 	for _, r := range recipients {
 		if why := r.doubt(); why != "" {
 			return why
 		}
-		if q := r.queued; q != nil && q.Shard != 0 && !d.led[q.Shard] && !r.served() && r.lost == nil && len(r.attempts) == 0 {
+		if q := r.queued; q == nil || q.Shard == 0 || d.led[q.Shard] || r.served() || r.lost != nil || r.dead != nil {
+			continue
+		}
+		if r.job {
+			return "the shard of its queue has no leader, which would have recorded an answer"
+		}
+		if len(r.attempts) == 0 {
 			return "the shard of its queue has no leader, which would have recorded a drop"
 		}
 	}

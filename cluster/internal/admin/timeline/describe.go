@@ -152,6 +152,9 @@ func messageText(r *journal.Record) (text string, problem bool) {
 		if r.Reason == recording.Offline {
 			return fmt.Sprintf("Queued %s for %s (offline).", what, who), false
 		}
+		if r.Reason == recording.Retried {
+			return fmt.Sprintf("Queued %s for %s again, as the retry of a dead letter.", what, who), false
+		}
 		return fmt.Sprintf("Queued %s for %s.", what, who), false
 	case journal.Delivered:
 		verb := "Delivered"
@@ -159,7 +162,13 @@ func messageText(r *journal.Record) (text string, problem bool) {
 			verb = "Redelivered"
 		}
 		return fmt.Sprintf("%s %s to %s with QoS %d.", verb, what, who, r.QoS), false
+	case journal.Attempt:
+		text, failed := attemptText(r.Reason)
+		return fmt.Sprintf("For %s, worker %s %s.", what, who, text), failed
 	case journal.Acknowledged:
+		if r.Flags&journal.Job != 0 {
+			return fmt.Sprintf("Worker %s confirmed the receipt of %s, which does not finish the job.", who, what), false
+		}
 		if r.Reason != "" {
 			return fmt.Sprintf("Client %s rejected %s with reason code 0x%02X.", who, what, r.Code), true
 		}
@@ -167,6 +176,9 @@ func messageText(r *journal.Record) (text string, problem bool) {
 	case journal.Expired:
 		return sentence(what + " expired before delivery to " + who), true
 	case journal.Dropped:
+		if r.Reason == recording.DeadLetter {
+			return sentence(what + " became a dead letter for " + who + whyDead(r)), true
+		}
 		if r.Detail == recording.BeforeRouting {
 			return fmt.Sprintf("Dropped %s before routing. %s", what, sentence(recording.Explain(r.Reason))), true
 		}

@@ -87,8 +87,9 @@ func (v *verdict) sentences(f finding) string {
 // severity orders outcomes from the worst to the best.
 func severity(f finding) int {
 	return slices.Index([]string{
-		view.OutcomeNoSubscriber, view.OutcomeDropped, view.OutcomeExpired, view.OutcomeUnacknowledged,
-		view.OutcomeQueued, view.OutcomeSummarized, view.OutcomeDelivered, view.OutcomeAcknowledged,
+		view.OutcomeNoSubscriber, view.OutcomeDropped, view.OutcomeExpired, view.OutcomeDeadLetter, view.OutcomeRetrying,
+		view.OutcomeUnanswered, view.OutcomeUnacknowledged, view.OutcomeQueued, view.OutcomeSummarized, view.OutcomeDelivered,
+		view.OutcomeAcknowledged,
 	}, f.outcome)
 }
 

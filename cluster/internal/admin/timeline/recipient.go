@@ -25,7 +25,8 @@ func queueOf(e *entry) queueName {
 }
 
 // recipient is what the records say about one session or shared subscription that a message was meant for. Its
-// outcome does not depend on their order, because they come from nodes whose clocks differ.
+// outcome does not depend on their order, because they come from nodes whose clocks differ. The exception
+// is the retry of a dead letter, which starts its attempts anew.
 type recipient struct {
 	queueName
 	// matched means that the publish made a copy for it. The reader of a retained message has none.
@@ -35,6 +36,10 @@ type recipient struct {
 	attempts []*entry
 	// queueLoss is a loss of unidentified messages from its queue.
 	queueLoss *entry
+	// job means that only done finishes the message. ends are its other attempts that have ended.
+	job        bool
+	done, dead *entry
+	ends       []*entry
 }
 
 // recipients groups the records of a message.
@@ -60,14 +65,23 @@ func (st *story) recipients() (all []*recipient) {
 
 func (r *recipient) add(e *entry) {
 	r.matched = r.matched || e.Flags&journal.NewCopy != 0
+	r.job = r.job || e.Flags&journal.Job != 0
 	switch {
 	case e.ID == 0:
 		r.queueLoss = e
+	case e.Kind == journal.Attempt && e.Reason == recording.JobDone:
+		r.done = e
+	case e.Kind == journal.Attempt:
+		r.ends = append(r.ends, e)
+	case e.Reason == recording.DeadLetter:
+		r.dead = e
+	case e.Reason == recording.Retried:
+		r.queued, r.acked, r.rejected, r.dead, r.attempts, r.ends = e, nil, nil, nil, nil, nil
 	case e.Kind == journal.Queued:
 		r.queued = e
 	case e.Kind == journal.Delivered && e.QoS == 0:
 		r.sentQoS0 = e
-	case e.Kind == journal.Delivered && e.Reason == recording.Untracked:
+	case e.Kind == journal.Delivered && e.Reason == recording.Untracked && !r.job:
 		r.untracked = e
 	case e.Kind == journal.Delivered:
 		r.attempts = append(r.attempts, e)
@@ -81,7 +95,9 @@ func (r *recipient) add(e *entry) {
 }
 
 // served reports whether the recipient has the message, so that no further record can change its outcome.
-func (r *recipient) served() bool { return r.acked != nil || r.sentQoS0 != nil }
+func (r *recipient) served() bool {
+	return r.done != nil || !r.job && r.dead == nil && (r.acked != nil || r.sentQoS0 != nil)
+}
 
 func (r *recipient) lastAttempt() *entry {
 	if len(r.attempts) == 0 {
@@ -96,7 +112,10 @@ func (r *recipient) describe(outcome string) (view.Recipient, string) {
 		return view.Recipient{Client: r.name, Outcome: outcome}, word(r.name)
 	}
 	e := cmp.Or(r.acked, r.sentQoS0, r.untracked, r.rejected, r.lastAttempt())
-	if e == nil {
+	if r.job || r.dead != nil {
+		e = r.decisive()
+	}
+	if e == nil || e.Client == r.name {
 		return view.Recipient{Share: r.name, Outcome: outcome}, word(r.name)
 	}
 	return view.Recipient{Client: e.Client, Share: r.name, Outcome: outcome}, word(e.Client) + " of " + word(r.name)
@@ -122,6 +141,12 @@ func (r *recipient) finding(twins bool, now time.Time) finding {
 	switch sent := len(r.attempts) > 0; {
 	case r.lost != nil && twins:
 		return lossOf(r.lost)
+	case r.dead != nil && (twins || r.done == nil):
+		return r.deadFinding()
+	case r.job:
+		if f = r.jobFinding(now); !f.inferred {
+			return f
+		}
 	case r.acked != nil:
 		return finding{view.OutcomeAcknowledged, "Delivered to ", " and acknowledged." + r.failedAttempt(), false, false}
 	case r.sentQoS0 != nil:
@@ -164,9 +189,11 @@ func (r *recipient) doubt() string {
 	switch {
 	case r.served():
 		return ""
+	case r.job && r.queued != nil && r.queued.Flags&journal.Job == 0 && r.dead == nil && len(r.ends) == 0 && len(r.attempts) > 0:
+		return "its queue may have been on an older version, which does not record answers"
 	case r.untracked != nil:
 		return recording.Explain(recording.Untracked)
-	case r.queueLoss != nil && len(r.attempts) == 0:
+	case r.queueLoss != nil && (r.job || len(r.attempts) == 0):
 		return "the journal only counted the messages that a queue lost"
 	case r.shared && r.queued != nil && r.lost != nil && r.lost.Reason == recording.Denied:
 		return "the member may have returned the message to its shared subscription"
