@@ -36,6 +36,8 @@ type messageList[T any] struct {
 	columns []column[T]
 	// lastColumns precede only the payload, so that they move no other column.
 	lastColumns []column[T]
+	// whole makes the wide table show all of each payload.
+	whole bool
 }
 
 func (l messageList[T]) print(ctx context.Context, ad *admin, path string, q url.Values) error {
@@ -54,8 +56,24 @@ func (l messageList[T]) print(ctx context.Context, ad *admin, path string, q url
 		{"FLOTILLA-ID", true, func(m T) string { return dash(l.stored(m).MessageID) }},
 		{"BYTES", true, func(m T) string { return fmt.Sprint(l.stored(m).PayloadBytes) }},
 	}, l.lastColumns, []column[T]{
-		{"PAYLOAD", false, func(m T) string { return payloadCell(l.stored(m), shown) }},
+		{"PAYLOAD", false, func(m T) string {
+			if l.whole && ad.format == "wide" {
+				return wholePayloadCell(l.stored(m))
+			}
+			return payloadCell(l.stored(m), shown)
+		}},
 	}))
+}
+
+// wholePayloadCell returns a text payload as it is, and any other in base64.
+func wholePayloadCell(m view.StoredMessage) string {
+	switch payload, err := base64.StdEncoding.DecodeString(m.PayloadBase64); {
+	case err != nil || len(payload) == 0:
+		return payloadCell(m, 0)
+	case utf8.Valid(payload):
+		return string(payload)
+	}
+	return "base64:" + m.PayloadBase64
 }
 
 // payloadCell returns the first characters of a text payload, and the size of any other.

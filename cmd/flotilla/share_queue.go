@@ -45,9 +45,10 @@ func (a *app) queueCommands() []*cli.Command {
 		Action: a.call(1, 1, changeQueue),
 	}, {
 		Name: "messages", Usage: "list the queued messages or dead letters", ArgsUsage: "NAME",
-		Flags:       messageListFlags(shareFilterFlag(), dead()),
-		Description: "The messages stay where they are.\n" + payloadHelp + "  flotilla share messages workers --dead",
-		Action:      a.call(1, 1, listQueue),
+		Flags: messageListFlags(shareFilterFlag(), dead()),
+		Description: "The messages stay where they are. With --dead -o wide, their payloads are printed in full.\n" +
+			payloadHelp + "  flotilla share messages workers --dead",
+		Action: a.call(1, 1, listQueue),
 	}, {
 		Name: "remove", Usage: "drop one queued message or dead letter", ArgsUsage: "NAME ID",
 		Flags:       append(commonFlags(), shareFilterFlag(), dead(), yesFlag()),
@@ -201,21 +202,29 @@ func listQueue(ctx context.Context, ad *admin) error {
 	}
 	q := url.Values{}
 	setQuery(ad.c, q, "filter", "dead")
+	notes := []column[view.QueueMessage]{
+		{"WORKER", !ref.Dead, func(m view.QueueMessage) string { return dash(m.Worker) }},
+		{"DETAIL", !ref.Dead, func(m view.QueueMessage) string { return dash(m.Detail) }},
+		{"DEAD-SINCE", !ref.Dead, func(m view.QueueMessage) string { return since(m.DeadAt) }},
+	}
+	var last []column[view.QueueMessage]
+	if ad.format != "wide" { // scripts read the columns of both tables by their position
+		notes, last = nil, notes
+	}
 	return messageList[view.QueueMessage]{
+		whole: ref.Dead, lastColumns: last,
 		name:   func(m view.QueueMessage) string { return "message/" + m.ID },
 		stored: func(m view.QueueMessage) view.StoredMessage { return m.StoredMessage },
-		columns: []column[view.QueueMessage]{
+		columns: slices.Concat([]column[view.QueueMessage]{
 			{"ID", false, func(m view.QueueMessage) string { return m.ID }},
 			{"STATE", ref.Dead, func(m view.QueueMessage) string { return m.State }},
 			{"REASON", !ref.Dead, func(m view.QueueMessage) string { return dash(m.Reason) }},
 			{"MEMBER", true, func(m view.QueueMessage) string { return dash(m.Member) }},
-			{"WORKER", true, func(m view.QueueMessage) string { return dash(m.Worker) }},
-			{"DETAIL", true, func(m view.QueueMessage) string { return dash(m.Detail) }},
-			{"DEAD-SINCE", true, func(m view.QueueMessage) string { return since(m.DeadAt) }},
+		}, notes, []column[view.QueueMessage]{
 			{"FAILURES", false, func(m view.QueueMessage) string { return fmt.Sprint(m.Failures) }},
 			{"PUBLISHED", false, func(m view.QueueMessage) string { return since(m.PublishedAt) }},
 			{"EXPIRES", true, func(m view.QueueMessage) string { return since(m.ExpiresAt) }},
-		},
+		}),
 	}.print(ctx, ad, client.One(client.PathShares, ref.Name)+"/messages", q)
 }
 

@@ -73,6 +73,7 @@ job("retry one dead letter, and then all", async () => {
   await press("Next page");
   await until(async () => await rows.count() === 3);
   await sees("<b>job ", rows);
+  await sees("Since ", rows);
   await fitsAPhone("dead-letters");
 
   await press("Retry", rows.first());

@@ -6,7 +6,7 @@ import { tenant } from "./address.js";
 import { get, may, path, send } from "./api.js";
 import { fill, h, update } from "./dom.js";
 import { command, count, moment, none, number } from "./format.js";
-import { card, clientLink, link, name, payload64, problem, row, soft, table, topicLink } from "./parts.js";
+import { card, clientLink, facts, link, name, payload64, problem, row, soft, table, topicLink } from "./parts.js";
 import { purgeQueue } from "./queueactions.js";
 
 /** @import { Columns } from "./streams.js" */
@@ -14,10 +14,11 @@ import { purgeQueue } from "./queueactions.js";
 /** @typedef {{tenant: string, name: string, filter: string, shortened?: boolean, dead_letters: number}} Listed */
 /**
  * @typedef {{id: string, topic: string, reason: string, failures: number, published_at: string | null,
- *   payload_bytes: number, payload_base64: string, state: string, member?: string}} Message
+ *   payload_bytes: number, payload_base64: string, state: string, member?: string, worker?: string,
+ *   detail?: string, dead_at?: string, properties?: object}} Message
  */
 
-const pageSize = 20;
+const pageSize = 20, previewBytes = 120;
 
 /** @param {Listed} q */
 function queueLink(q) {
@@ -66,11 +67,31 @@ const retryOne = (s, m, changed) => action("operator", "Retry", {
   done: "Dead letter retried.",
 });
 
+/**
+ * A payload can have megabytes, so the page renders all of it only when the user opens it.
+ * @param {Message} m
+ */
+function payloadOf(m) {
+  if (m.payload_bytes && !m.payload_base64) return soft("Too large to show.");
+  const preview = payload64(m.payload_base64, previewBytes);
+  if (m.payload_bytes <= previewBytes && !m.properties) return preview;
+  const whole = h("div");
+  const show = () => fill(whole, h("div.block", { tabindex: 0 }, payload64(m.payload_base64, m.payload_bytes)),
+    m.properties && facts({ "Properties": name(JSON.stringify(m.properties), Infinity) }));
+  return [preview, h("details", h("summary", { onclick: show }, "Whole message"), whole)];
+}
+
+/** @param {Message} m */
+const reasonOf = m => [
+  m.reason, m.detail && [": ", name(m.detail, 256)],
+  m.worker && soft("Worker ", clientLink(m.worker)), m.dead_at && soft("Since ", moment(m.dead_at)),
+];
+
 /** @type {(s: Queue, dead: boolean, changed: () => void) => Columns<Message>} */
 const messageColumns = (s, dead, changed) => [
   ["Topic", m => topicLink(m.topic)],
-  ["Payload", m => m.payload_bytes && !m.payload_base64 ? soft("Too large to show.") : payload64(m.payload_base64, 120)],
-  dead ? ["Reason", m => m.reason, "tight"] : ["State", m => m.state, "tight"],
+  ["Payload", payloadOf],
+  dead ? ["Reason", reasonOf] : ["State", m => m.state, "tight"],
   ["Failed attempts", m => number(m.failures), "n minor"], ["Published", m => moment(m.published_at), "n minor"],
   dead ? ["", m => retryOne(s, m, changed), "n"] : ["Member", m => m.member ? clientLink(m.member) : none, "minor"],
 ];
