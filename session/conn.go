@@ -43,18 +43,19 @@ type deps struct {
 	params  *connParams
 	life    *lifecycle
 	report  *reporter
+	writer  *writer
 	streams *streamSource // guarded by mu; nil before the first stream subscription
 }
 
 func newConn(s *Server, nc net.Conn, meta Meta) *Conn {
 	c := &Conn{srv: s, params: connParams{id: s.connID.Add(1), meta: meta, lim: s.limits.Load()}}
-	c.deps = deps{node: &s.node, mu: &c.mu, nc: nc, params: &c.params, life: &c.life, report: &c.report}
+	c.deps = deps{node: &s.node, mu: &c.mu, nc: nc, params: &c.params, life: &c.life, report: &c.report, writer: &c.writer}
 	c.life.init(&c.mu, &c.writer)
 	c.report.init(&s.node, &c.params)
 	c.writer.init(&c.deps, c)
-	c.sender = sender{deps: &c.deps, writer: &c.writer}
-	c.scheduler = scheduler{deps: &c.deps, sender: &c.sender, writer: &c.writer, reviewer: c}
-	c.inbound = inbound{deps: &c.deps, writer: &c.writer}
+	c.sender = sender{deps: &c.deps}
+	c.scheduler = scheduler{deps: &c.deps, sender: &c.sender, reviewer: c}
+	c.inbound = inbound{deps: &c.deps}
 	c.reader.init(&c.deps, &c.keepAlive)
 	if s.cfg.Ledger.Input.Limit > 0 {
 		c.reader.codec.SetStager((*stager)(c))

@@ -19,7 +19,6 @@ import (
 // the first group, and mu guards the others.
 type inbound struct {
 	*deps
-	writer  *writer
 	aliases *qos.AliasIn    // nil before MQTT 5
 	msg     command.Message // reused for each publish
 	// lastReceived is the packet ID of the last message that went to Publisher.Receive, or 0 after its PUBREL.

@@ -150,7 +150,7 @@ func TestRemaining(t *testing.T) {
 // A completion that is called twice, against the contract, harms nobody.
 func TestCompletionCalledTwice(t *testing.T) {
 	c := newParts(t, mqtt.V311, 1)
-	in := &inbound{deps: &c.deps, writer: &c.writer}
+	in := &inbound{deps: &c.deps}
 	in.attachLocked(nil)
 	done := in.completion(in.acks.Add(owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: 1}}), owed{Ack: qos.Ack{Kind: qos.Puback, PacketID: 1}})
 	done(Outcome{})

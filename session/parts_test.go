@@ -32,12 +32,12 @@ func newParts(t *testing.T, v mqtt.Version, receiveMaximum uint16) *parts {
 	n.limits.Store(&lim)
 	nc, client := net.Pipe()
 	p := &parts{client: client, params: connParams{version: v, lim: &lim, ref: command.SessionRef{Epoch: 1}}}
-	p.deps = deps{node: n, mu: &p.mu, nc: nc, params: &p.params, life: &p.life, report: &p.report}
+	p.deps = deps{node: n, mu: &p.mu, nc: nc, params: &p.params, life: &p.life, report: &p.report, writer: &p.writer}
 	p.life.init(&p.mu, &p.writer)
 	p.report.init(n, &p.params)
 	p.writer.init(&p.deps, p)
-	p.sender = sender{deps: &p.deps, writer: &p.writer}
-	p.scheduler = scheduler{deps: &p.deps, sender: &p.sender, writer: &p.writer, reviewer: p}
+	p.sender = sender{deps: &p.deps}
+	p.scheduler = scheduler{deps: &p.deps, sender: &p.sender, reviewer: p}
 	p.sender.attachLocked(receiveMaximum)
 	p.life.advanceLocked(connackHeld)
 	t.Cleanup(func() {
