@@ -188,6 +188,7 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Add(BuildEntry(nil, &Header{Time: 1}, AppendBatch(nil, &BatchHeader{Node: "n"}, cmds)))
 	f.Add(EncodeResults(nil, sampleResults()))
+	f.Add(EncodeResults(nil, []Result{{Code: OK, Receipt: &Receipt{Topic: "a", State: Undelivered, Reason: "expired"}}}))
 	f.Add([]byte{0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f, 1})
 	all := samples()
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -117,7 +117,7 @@ func samples() []sample {
 		{"set", KindSet, AppendSet(nil, &set), set, decoded[Set]},
 	}, slices.Concat(shardSplitSamples(), splitControlSamples(), ephemeralSamples(), membershipSamples(),
 		keySamples(), restoreSamples(), recoverSamples(), termsSamples(), accessSamples(), snSamples(), streamSamples(), importSamples(),
-		answerSamples(),
+		answerSamples(), deviceCommandSamples(),
 		queueSamples(), groupSamples())...)
 }
 
@@ -274,7 +274,7 @@ func TestEntryGolden(t *testing.T) {
 	var cmds []byte
 	count := 0
 	for _, s := range samples() {
-		if s.kind > KindConfigure && s.kind < KindForm || s.kind > KindSet || s.name == "ack-rejected" ||
+		if s.kind > KindConfigure && s.kind < KindForm || s.kind > KindSet || s.name == "ack-rejected" || strings.HasSuffix(s.name, "-receipts") ||
 			strings.HasSuffix(s.name, "-terms") || strings.HasSuffix(s.name, "-sn") || strings.HasSuffix(s.name, "-streams") {
 			continue // younger than the golden entry
 		}

@@ -82,6 +82,18 @@ func sessionLoads() []recordLoad {
 			part := command.AppendPart(nil, &command.Part{Upload: uint64(i + 1), Data: []byte(longText)})
 			r.entry(command.AppendBatch(nil, &command.BatchHeader{Node: "n1", Incarnation: 1, Seq: uint64(i + 1), AckedSeq: uint64(i)}, part))
 		}},
+		{name: "final receipts", records: []string{"receipt"}, store: func(r *rig, id string, _ int) {
+			r.one(command.OK, commandTo(id, "x"))
+			r.routeToSelf()
+		}},
+		{name: "pending commands", store: func(r *rig, id string, _ int) {
+			r.do(disc(r.connect(id), command.DisconnectNormal, 0), commandTo(id, "x"))
+		}},
+		{name: "idempotency keys", records: []string{"idempotency key"}, store: func(r *rig, _ string, i int) {
+			k := &command.PublishKey{Hash: [16]byte{byte(i), byte(i >> 8)}}
+			r.one(command.OK, command.AppendPublish(nil, &command.Publish{Message: msg("t", "x", 1), Flags: command.Relay, Key: k}))
+			r.routeToSelf()
+		}},
 		{name: "imports", records: []string{"import receipts"}, store: func(r *rig, _ string, i int) {
 			c := command.Import{Key: key("same"), Source: 1, Entry: uint32(64 * i), Mode: command.ImportStore, ExpiryS: 3600}
 			r.do(command.AppendImport(nil, &c))

@@ -79,7 +79,7 @@ func (n *Node) Fetch(ctx context.Context, ref command.SessionRef, cursor uint64,
 // Ack implements session.Inbox. While completions are held, its effect is, too:
 // an acknowledgement takes a commit like everything else.
 func (n *Node) Ack(ref command.SessionRef, a session.Ack, done func(error)) {
-	a.Done, a.Received = slices.Clone(a.Done), slices.Clone(a.Received)
+	a.Done, a.Received, a.Commands = slices.Clone(a.Done), slices.Clone(a.Received), slices.Clone(a.Commands)
 	n.cl.finish("ack", 0, func() {
 		err := n.cl.acked(ref, a)
 		if done != nil {
@@ -97,6 +97,7 @@ func (cl *Cluster) acked(ref command.SessionRef, a session.Ack) error {
 		return session.ErrStale
 	}
 	s.sentTo = max(s.sentTo, a.SentTo)
+	s.endCommands(a.Commands)
 	s.inbox = slices.DeleteFunc(s.inbox, func(e entry) bool { return !e.msg.Explicit && slices.Contains(a.Done, e.seq) })
 	for i := range s.inbox {
 		if slices.Contains(a.Received, s.inbox[i].seq) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -123,6 +124,7 @@ type state struct {
 	endTimer   *time.Timer
 	device     *device  // nil unless the last CONNECT was one of MQTT-SN
 	withheld   []string // the filters that have been suspended
+	outcomes   []command.CommandOutcome
 }
 
 type entry struct {
@@ -280,6 +282,8 @@ type SessionInfo struct {
 	// Replays is the number of unfinished replays, and Queued their stored horizon.
 	Replays int
 	Queued  session.Horizon
+	// Outcomes are those of its device commands, in the order of their reports.
+	Outcomes []command.CommandOutcome
 }
 
 // Session returns what the cluster knows of a session.
@@ -292,6 +296,7 @@ func (cl *Cluster) Session(clientID string) (SessionInfo, bool) {
 	}
 	info := SessionInfo{Epoch: s.epoch, Connected: s.owner != nil, ExpiryS: s.expiryS, SentTo: s.sentTo}
 	info.Window, info.Replays, info.Queued = s.receiveMax, len(s.replays), s.queued
+	info.Outcomes = slices.Clone(s.outcomes)
 	if s.device != nil {
 		info.SleepS = s.device.sleepS
 	}

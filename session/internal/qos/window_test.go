@@ -231,14 +231,14 @@ func TestWindowAgainstModel(t *testing.T) {
 			"send": func(*rapid.T) {
 				next, q := seq+uint64(rapid.SampledFrom([]int{1, 1, 1, 2, 100, 16000}).Draw(rt, "gap")), byte(rapid.IntRange(1, 2).Draw(rt, "qos"))
 				pid, err := w.Send(next, q)
-				admit(Delivery{next, q, Sent}, pid, err, true)
+				admit(Delivery{Seq: next, QoS: q, State: Sent}, pid, err, true)
 				if err == nil {
 					seq = next
 				}
 			},
 			"resume": func(*rapid.T) {
 				pid, err := w.Resume(seq + 1)
-				admit(Delivery{seq + 1, 2, Received}, pid, err, false)
+				admit(Delivery{Seq: seq + 1, QoS: 2, State: Received}, pid, err, false)
 				if err == nil {
 					seq++
 				}
@@ -246,7 +246,7 @@ func TestWindowAgainstModel(t *testing.T) {
 			"local": func(*rapid.T) {
 				q := byte(rapid.IntRange(1, 2).Draw(rt, "qos"))
 				pid, err := w.SendLocal(q)
-				admit(Delivery{0, q, Sent}, pid, err, true)
+				admit(Delivery{QoS: q, State: Sent}, pid, err, true)
 			},
 			"puback": func(*rapid.T) {
 				pid := anyPID()
