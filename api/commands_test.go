@@ -228,6 +228,16 @@ func TestTheClusterStoresTheKeysOfPublishes(t *testing.T) {
 	}
 }
 
+func TestAKeyFromBeforeAFinalizationStillHolds(t *testing.T) {
+	f := apitest.New()
+	url := serve(t, f)
+	call(t, "POST", url+base+"/messages", `{"topic":"a"}`, headerIdempotency, "k")
+	f.StoresKeys = true
+	if resp, raw := call(t, "POST", url+base+"/messages", `{"topic":"a"}`, headerIdempotency, "k"); resp.Header.Get(headerReplayed) != "true" {
+		t.Errorf("the repeat was published again: %d %s", resp.StatusCode, raw)
+	}
+}
+
 func TestARepeatedListOfCommandsIsNotAStoredResponse(t *testing.T) {
 	f := apitest.New()
 	url := serve(t, f)

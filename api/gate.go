@@ -149,7 +149,7 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request, row accessRow, c
 			s.matched(w, r)
 		case len(key) > idempotencyKey:
 			s.writeProblem(w, r, newProblem(422, codeOf(422), "an Idempotency-Key must not exceed 255 bytes"))
-		case action == opPublish && s.opt.Node.StoresIdempotencyKeys():
+		case action == opPublish && s.opt.Node.StoresIdempotencyKeys() && !s.answers.has(onceIDOf(c, key)): // it may precede a finalization
 			s.matched(w, withPublishKey(r, c, key))
 		default:
 			s.once(w, r, c, key, body)

@@ -2,8 +2,10 @@ package api
 
 import (
 	"bytes"
+	"compress/flate"
 	"context"
 	"crypto/sha256"
+	"io"
 	"maps"
 	"net/http"
 	"strconv"
@@ -21,6 +23,7 @@ const (
 	idempotencyKey  = 255      // longest key
 	idempotencyMost = 10_000   // answers that are kept; the oldest go first
 	idempotencyKeep = 4 << 20  // longest answer that is kept; that of 1000 messages that all fail is shorter
+	idempotencyPack = 1 << 10  // longer ones are compressed: lists of outcomes nearly vanish
 	idempotencySum  = 32 << 20 // bytes of all answers that are kept; the oldest go first
 )
 
@@ -55,7 +58,7 @@ func setPublishKeys(ctx context.Context, messages []view.Message) {
 // back. Refusals are not kept: nothing was done, and what was full may have room the
 // next time. Answers from 500 are not either, since nobody knows what was done.
 func (s *Server) once(w http.ResponseWriter, r *http.Request, c *caller, key string, body []byte) {
-	id := onceID{actor: c.Actor + c.Tenant, key: key}
+	id := onceIDOf(c, key)
 	content := sha256.Sum256(body)
 	request := sha256.Sum256(append([]byte(r.Method+" "+r.URL.RequestURI()+"\n"), content[:]...))
 	e, first := s.answers.begin(id, request)
@@ -87,6 +90,8 @@ func (s *Server) once(w http.ResponseWriter, r *http.Request, c *caller, key str
 // onceID is a key of one caller: another caller's is another one.
 type onceID struct{ actor, key string }
 
+func onceIDOf(c *caller, key string) onceID { return onceID{actor: c.Actor + c.Tenant, key: key} }
+
 // onceAnswer is a request that is under way, or its answer.
 type onceAnswer struct {
 	id      onceID
@@ -97,6 +102,7 @@ type onceAnswer struct {
 	status int
 	header http.Header
 	body   []byte
+	packed bool // body is compressed
 }
 
 func (e *onceAnswer) done() bool {
@@ -112,7 +118,11 @@ func (e *onceAnswer) replay(w http.ResponseWriter) {
 	maps.Copy(w.Header(), e.header)
 	w.Header().Set(headerReplayed, "true")
 	w.WriteHeader(e.status)
-	_, _ = w.Write(e.body) // the caller asks again
+	body := io.Reader(bytes.NewReader(e.body))
+	if e.packed {
+		body = flate.NewReader(body)
+	}
+	_, _ = io.Copy(w, body) // the caller asks again
 }
 
 // answers are those that are kept for Idempotency-Key.
@@ -155,14 +165,39 @@ func (a *answers) begin(id onceID, request [sha256.Size]byte) (e *onceAnswer, fi
 	return e, true
 }
 
+// has reports whether a request with this key is in progress, or its response is kept.
+func (a *answers) has(id onceID) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	e := a.byID[id]
+	return e != nil && a.now().Sub(e.at) <= idempotencyTTL
+}
+
 func (a *answers) end(e *onceAnswer, rec *copier) {
-	e.status, e.header, e.body = rec.status, rec.Header().Clone(), bytes.Clone(rec.body.Bytes())
+	e.status, e.header = rec.status, rec.Header().Clone()
+	e.body, e.packed = pack(rec.body.Bytes())
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.byID[e.id] == e { // else it has left the queue
 		a.bytes += len(e.body)
 	}
 	close(e.ended)
+}
+
+// pack returns a copy that takes little memory.
+func pack(body []byte) (kept []byte, packed bool) {
+	if len(body) <= idempotencyPack {
+		return bytes.Clone(body), false
+	}
+	var b bytes.Buffer
+	w, err := flate.NewWriter(&b, flate.BestSpeed)
+	if err == nil {
+		_, err = w.Write(body)
+	}
+	if err != nil || w.Close() != nil {
+		return bytes.Clone(body), false
+	}
+	return bytes.Clone(b.Bytes()), true
 }
 
 func (a *answers) drop(id onceID, e *onceAnswer) {

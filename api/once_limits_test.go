@@ -106,6 +106,26 @@ func TestIdempotencyKeyOfACallerWhoLeft(t *testing.T) {
 	}
 }
 
+// TestKeptAnswersAreSmall: as many long answers as are kept fit into memory.
+func TestKeptAnswersAreSmall(t *testing.T) {
+	f := apitest.New()
+	s, err := newServer(Options{Node: f, NodeID: "n1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := httptest.NewServer(s.Handler())
+	defer h.Close()
+	url := h.URL
+	call(t, "POST", url+"/api/v1/messages", strings.ReplaceAll(batch(maxMessages), "full", "a"), "Content-Type", "application/json", headerIdempotency, "k")
+	kept := 0
+	for _, e := range s.answers.byID {
+		kept += cap(e.body)
+	}
+	if kept*idempotencyMost > 64<<20 || kept == 0 {
+		t.Errorf("an answer takes %d bytes, %d answers %d MiB", kept, idempotencyMost, kept*idempotencyMost>>20)
+	}
+}
+
 func TestPublishLimitsHoldAtTheirBoundary(t *testing.T) {
 	t.Parallel()
 	padded := func(size int) string { return batch(1) + strings.Repeat(" ", size-len(batch(1))) }

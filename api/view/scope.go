@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// ScopePublish is the scope of keys that may publish messages and do nothing else. It can be combined with the
-// scope of a tenant.
+// ScopePublish is the scope of keys that may publish messages, use device commands, and do nothing else. It can be
+// combined with the scope of a tenant.
 const ScopePublish = "publish"
 
 // KeyHash returns the hash under which the cluster stores the secret of a key with these scopes.
