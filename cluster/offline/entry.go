@@ -168,6 +168,16 @@ func shardReport(r *CommandReport, c *command.Command, payloads bool) error {
 		}
 		r.ref(&v.Ref)
 		r.Detail = fmt.Sprintf("done %v, received %v, sent to %d", v.Done, v.Received, v.SentTo)
+		if len(v.Commands) > 0 {
+			r.Detail += fmt.Sprintf(", commands %+v", v.Commands)
+		}
+	case command.KindDeviceCommand:
+		var v command.DeviceCommand
+		if err := v.Decode(c.Payload); err != nil {
+			return err
+		}
+		r.ref(&command.SessionRef{SessionKey: v.Key})
+		r.Detail = fmt.Sprintf("ID %q, cancel %t", v.ID, len(v.Message) == 0)
 	case command.KindAnswer:
 		var v command.Answer
 		if err := v.Decode(c.Payload); err != nil {

@@ -40,6 +40,9 @@ func (ad *Admin) checkAckChange(ctx context.Context, ref view.QueueRef, home *st
 		return view.Refuse(view.CodeConflict, "queue %q would lose the order that %s gives it: "+
 			"to accept that, also set the strategy round_robin", ref.Name, strategy)
 	}
+	if err := ad.groups.ConfigureShards(ctx); err != nil { // a partition at an older feature level would restart its jobs
+		return err
+	}
 	return ad.needNoMembers(ctx, ref) // the shard checks again, but only after the change may have reserved the name
 }
 
