@@ -387,7 +387,7 @@ type Ack struct {
 	// Returned lists the jobs of declared queues that cannot be delivered. They are not in Done.
 	Returned []ReturnedJob
 	// Commands has the outcomes of device commands. They are not in Done.
-	Commands []command.CommandOutcome
+	Commands []command.DeviceOutcome
 	// Progress is command.Ack.Progress. An Ack that has it has no other field.
 	Progress bool
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/flotilla-mqtt/flotilla/transport/mqtt"
 )
 
-func (r *rig) wantOutcomes(id string, want ...command.CommandOutcome) {
+func (r *rig) wantOutcomes(id string, want ...command.DeviceOutcome) {
 	r.Helper()
 	settle()
 	if in, _ := r.cl.Session(id); !slices.Equal(in.Outcomes, want) || len(in.Inbox) > 0 {
@@ -24,7 +24,7 @@ func TestCommandDuringConnectReachesACleanSession(t *testing.T) {
 			r.nodes[0].BeforeConnectReturns = func(command.SessionRef) { r.cl.Command("c", "do", "x", time.Minute) }
 			c := r.open(v, "c")
 			c.MustSend(r.T, &mqtt.Puback{PacketID: c.ExpectPublish(r.T, "do", "x").PacketID})
-			r.wantOutcomes("c", command.CommandOutcome{Seq: 1})
+			r.wantOutcomes("c", command.DeviceOutcome{Seq: 1})
 		})
 	})
 }
@@ -44,6 +44,6 @@ func TestExpiredCommandIsNotSentAgain(t *testing.T) {
 			r.Error("the second delivery lacks DUP")
 		}
 		c.MustSend(r.T, &mqtt.Puback{PacketID: p.PacketID, Code: mqtt.NotAuthorized})
-		r.wantOutcomes("c", command.CommandOutcome{Seq: 1, Dropped: "expired"}, command.CommandOutcome{Seq: 2, Code: 0x87})
+		r.wantOutcomes("c", command.DeviceOutcome{Seq: 1, Dropped: "expired"}, command.DeviceOutcome{Seq: 2, Code: 0x87})
 	})
 }

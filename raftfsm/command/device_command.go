@@ -49,8 +49,8 @@ type Receipt struct {
 	CreatedAt, ExpiresAt, EndedAt int64
 }
 
-// CommandOutcome is what a connection has done with a device command.
-type CommandOutcome struct {
+// DeviceOutcome is what a connection has done with a device command.
+type DeviceOutcome struct {
 	Seq uint64
 	// Dropped is the reason for which the connection has given it up, after sending it if Code is not 0. If it is empty,
 	// a PUBACK with Code has arrived.
@@ -128,7 +128,7 @@ func (f *fields) receipt() *Receipt {
 }
 
 // putOutcomes writes field 12 of an Ack, once for each outcome: 1 sequence, 2 reason of the drop, 3 code.
-func putOutcomes(dst []byte, outcomes []CommandOutcome) []byte {
+func putOutcomes(dst []byte, outcomes []DeviceOutcome) []byte {
 	for _, o := range outcomes {
 		var mark int
 		dst, mark = openField(dst, 12)
@@ -137,7 +137,7 @@ func putOutcomes(dst []byte, outcomes []CommandOutcome) []byte {
 	return dst
 }
 
-func (f *fields) outcome() (o CommandOutcome) {
+func (f *fields) outcome() (o DeviceOutcome) {
 	in := fields{b: f.bytes()}
 	for in.next() {
 		switch in.num {

@@ -11,7 +11,7 @@ func deviceCommandSamples() []sample {
 	key := SessionKey{Tenant: "t", ClientID: "c"}
 	m := Message{Topic: []byte("a"), Payload: []byte("start"), QoS: 1, HasExpiry: true, Expiry: 60, Command: true}
 	send := DeviceCommand{Key: key, ID: "x", Message: m.Append(nil), RefuseNew: true}
-	ack := Ack{Ref: SessionRef{SessionKey: key, Epoch: 3}, Commands: []CommandOutcome{{Seq: 1}, {Seq: 2, Code: 0x87}, {Seq: 3, Dropped: "denied"}}}
+	ack := Ack{Ref: SessionRef{SessionKey: key, Epoch: 3}, Commands: []DeviceOutcome{{Seq: 1}, {Seq: 2, Code: 0x87}, {Seq: 3, Dropped: "denied"}}}
 	keyed := Publish{Message: []byte("message"), Flags: Relay, Key: &PublishKey{Hash: [16]byte{1, 15: 2}, Content: 1 << 63}}
 	keep := Configure{Settings: ShardSettings{CommandKeepS: 60}}
 	return []sample{

@@ -53,7 +53,7 @@ type Message struct {
 	TellUsername bool
 	// Explicit marks a Job that needs an Answer. It needs feature level 25.
 	Explicit bool
-	// Command marks a device command, whose connection reports a CommandOutcome. It needs feature level 26.
+	// Command marks a device command, whose connection reports a DeviceOutcome. It needs feature level 26.
 	Command bool
 	// Job marks a member's copy of a declared queue's message, which its connection must not drop. Attempt is the number
 	// of this delivery, or 0 if the queue counts none. Both need feature level 20.

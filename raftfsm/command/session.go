@@ -323,7 +323,7 @@ type Ack struct {
 	// entry. It restarts the acknowledgement timeouts, from feature level 25.
 	Progress bool
 	// Commands removes device commands, and ends their receipts. It needs feature level 26.
-	Commands []CommandOutcome
+	Commands []DeviceOutcome
 }
 
 // Receive originates an inbound QoS 2 message of a persistent session, and records its packet id. Without

@@ -154,6 +154,17 @@ func (ss *session) dropCommand(s *Shard, r *receipt, reason string) {
 	s.endReceipt(r, ss, r.stateIfSentTo(sentTo), reason)
 }
 
+// endOverflowed ends the commands that a publish has pushed out of their queues. Replicas visit the matching sessions in
+// different orders, and must still originate the events in the same one.
+func (s *Shard) endOverflowed() {
+	slices.SortFunc(s.matcher.overflowed, compareReceipts)
+	for _, r := range s.matcher.overflowed {
+		client, _ := r.names()
+		s.find(client).dropCommand(s, r, reasonOverflow)
+	}
+	s.matcher.overflowed = nil
+}
+
 // dropCommands precedes the end of a session.
 func (ss *session) dropCommands(s *Shard) {
 	for _, r := range slices.Clone(ss.pendingCommands()) {

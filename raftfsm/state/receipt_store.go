@@ -30,9 +30,9 @@ type receiptStore struct {
 	footprint int
 }
 
-func newReceiptStore() receiptStore {
-	return receiptStore{all: newOrdered(func(a, b *receipt) int { return strings.Compare(a.key, b.key) })}
-}
+func newReceiptStore() receiptStore { return receiptStore{all: newOrdered(compareReceipts)} }
+
+func compareReceipts(a, b *receipt) int { return strings.Compare(a.key, b.key) }
 
 type byEnd struct{}
 

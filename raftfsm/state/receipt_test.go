@@ -32,8 +32,8 @@ func carrying(m []byte) func(*command.DeviceCommand) {
 	return func(c *command.DeviceCommand) { c.Message = m }
 }
 
-func outcomeOf(ref command.SessionRef, o command.CommandOutcome) []byte {
-	return command.AppendAck(nil, &command.Ack{Ref: ref, SentTo: o.Seq, Commands: []command.CommandOutcome{o}})
+func outcomeOf(ref command.SessionRef, o command.DeviceOutcome) []byte {
+	return command.AppendAck(nil, &command.Ack{Ref: ref, SentTo: o.Seq, Commands: []command.DeviceOutcome{o}})
 }
 
 // receipts lists the receipts of a client as ID:STATE, followed by a reason or a code. It checks that the session
@@ -92,8 +92,8 @@ func TestReceiptStates(t *testing.T) {
 		expire   []byte // stands for a Tick after a minute
 		cancelX  = commandTo("a", "x", cancelled)
 		cancelY  = commandTo("a", "y", cancelled)
-		puback   = outcomeOf(ref, command.CommandOutcome{Seq: 1})
-		tooLarge = command.CommandOutcome{Seq: 1, Dropped: "too_large"}
+		puback   = outcomeOf(ref, command.DeviceOutcome{Seq: 1})
+		tooLarge = command.DeviceOutcome{Seq: 1, Dropped: "too_large"}
 		again    = conn("a", windowOfOne)
 		lost     = command.AppendNodeLost(nil, &command.NodeLost{Node: "n1", Incarnation: 1})
 		end      = command.AppendEndSession(nil, &command.EndSession{Key: key("a")})
@@ -106,7 +106,7 @@ func TestReceiptStates(t *testing.T) {
 	}{
 		"sent":               {[][]byte{ack(ref, 1)}, "x:pending y:pending"},
 		"PUBACK":             {[][]byte{puback}, "x:delivered/0 y:pending"},
-		"refusing PUBACK":    {[][]byte{outcomeOf(ref, command.CommandOutcome{Seq: 1, Code: 135})}, "x:delivered/135 y:pending"},
+		"refusing PUBACK":    {[][]byte{outcomeOf(ref, command.DeviceOutcome{Seq: 1, Code: 135})}, "x:delivered/135 y:pending"},
 		"stale PUBACK":       {[][]byte{again, puback}, "x:pending y:pending"},
 		"late PUBACK":        {[][]byte{cancelX, puback}, "x:unconfirmed/cancelled y:pending"},
 		"late cancellation":  {[][]byte{puback, cancelX, cancelY}, "x:delivered/0 y:unconfirmed/cancelled"},
@@ -243,7 +243,7 @@ func TestCommandToACleanSession(t *testing.T) {
 	a := r.connect("a", windowOfOne, func(c *command.Connect) { c.CleanStart, c.ExpiryS = true, 0 })
 	r.do(commandTo("a", "x"), commandTo("a", "y"), commandTo("a", "z"))
 	r.wantReceipts("a", "x:pending y:pending z:pending")
-	r.do(outcomeOf(a, command.CommandOutcome{Seq: 1}), disc(a, command.DisconnectLost, 2))
+	r.do(outcomeOf(a, command.DeviceOutcome{Seq: 1}), disc(a, command.DisconnectLost, 2))
 	r.wantReceipts("a", "x:delivered/0 y:unconfirmed/session_ended z:undelivered/session_ended")
 }
 
@@ -257,7 +257,7 @@ func TestCommandsKeepTheirPlaceAmongBroadcasts(t *testing.T) {
 	r.wantReceipts("d0", "x:pending y:undelivered/cancelled z:pending")
 	ref := r.connect("d0")
 	r.wantImported(ref, "1 all/x=first q1", "2 group/0=second q1", "3 do=x q1", "4 all/x=third q1", "6 all/x=fourth q1", "7 do=z q1")
-	r.do(ack(ref, 4, 1, 2, 4), outcomeOf(ref, command.CommandOutcome{Seq: 3}))
+	r.do(ack(ref, 4, 1, 2, 4), outcomeOf(ref, command.DeviceOutcome{Seq: 3}))
 	r.tickAfter(60_000)
 	r.wantReceipts("d0", "x:delivered/0 y:undelivered/cancelled z:unconfirmed/expired")
 	r.wantImported(ref, "6 all/x=fourth q1")
@@ -269,7 +269,7 @@ func TestFinalReceiptsArePublishedOnce(t *testing.T) {
 	r.do(commandTo("a/b", "x"), commandTo("a/b", "pending"))
 	r.now += 1000
 	for range 2 {
-		r.do(outcomeOf(a, command.CommandOutcome{Seq: 1}), commandTo("a/b", `"`, cancelled))
+		r.do(outcomeOf(a, command.DeviceOutcome{Seq: 1}), commandTo("a/b", `"`, cancelled))
 	}
 	var got []string
 	for _, o := range r.s.Origins(0, 10) {
@@ -354,7 +354,7 @@ func drawReceiptStep(t *rapid.T, r *rig, client string) []byte {
 		commandTo(client, id), commandTo(client, id), commandTo(client, id), commandTo(client, id, cancelled), tick,
 		conn(client, windowOfOne), conn(client, func(c *command.Connect) { c.CleanStart, c.ExpiryS = true, 0 }),
 		sub(ref, filters(1, "t")...), pub("t", id, 1), keyedPub(id[0], seq%2), disc(ref, command.DisconnectLost, 0), ack(ref, 0, seq),
-		outcomeOf(ref, command.CommandOutcome{Seq: seq}), outcomeOf(ref, command.CommandOutcome{Seq: seq, Dropped: "denied"}),
+		outcomeOf(ref, command.DeviceOutcome{Seq: seq}), outcomeOf(ref, command.DeviceOutcome{Seq: seq, Dropped: "denied"}),
 	}).Draw(t, "command")
 }
 

@@ -73,7 +73,9 @@ func (ss *session) dropOldest(s *Shard) bool {
 	}
 	if e, ok := s.queues.first(&ss.queue, max(b.dropFrom, unsent), inLog); ok {
 		ss.witnessEntry(s, FateInboxFull, e.seq)
-		ss.dropCommand(s, ss.pendingCommand(e.seq), reasonOverflow)
+		if r := ss.pendingCommand(e.seq); r != nil {
+			s.matcher.overflowed = append(s.matcher.overflowed, r)
+		}
 		b.dropFrom = e.seq + 1
 		return ss.discard(s, e.seq)
 	}

@@ -21,7 +21,7 @@ func (cl *Cluster) Command(clientID, topic, payload string, ttl time.Duration) {
 	}
 }
 
-func (s *state) endCommands(outcomes []command.CommandOutcome) {
+func (s *state) endCommands(outcomes []command.DeviceOutcome) {
 	for _, o := range outcomes {
 		s.inbox = slices.DeleteFunc(s.inbox, func(e entry) bool { return e.seq == o.Seq })
 	}

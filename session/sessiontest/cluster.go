@@ -124,7 +124,7 @@ type state struct {
 	endTimer   *time.Timer
 	device     *device  // nil unless the last CONNECT was one of MQTT-SN
 	withheld   []string // the filters that have been suspended
-	outcomes   []command.CommandOutcome
+	outcomes   []command.DeviceOutcome
 }
 
 type entry struct {
@@ -283,7 +283,7 @@ type SessionInfo struct {
 	Replays int
 	Queued  session.Horizon
 	// Outcomes are those of its device commands, in the order of their reports.
-	Outcomes []command.CommandOutcome
+	Outcomes []command.DeviceOutcome
 }
 
 // Session returns what the cluster knows of a session.

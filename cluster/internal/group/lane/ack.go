@@ -19,7 +19,7 @@ type pendingAck struct {
 	sentTo   uint64
 	done     []uint64
 	received []uint64
-	commands []command.CommandOutcome
+	commands []command.DeviceOutcome
 	dones    []func(error)
 	progress bool
 }
