@@ -88,7 +88,9 @@ func (row accessRow) changes(method string) bool {
 
 // accessTable is the one place that says who may call what. Every route has a
 // row: a server with a route that has none is not made.
-func accessTable() []accessRow { return slices.Concat(clusterRows(), tenantRows(), streamRows()) }
+func accessTable() []accessRow {
+	return slices.Concat(clusterRows(), tenantRows(), publishingRows(), streamRows())
+}
 
 // streamRows are the routes of a tenant's streams, declared queues and delayed messages. Those that free disk space
 // are repairs.
@@ -147,12 +149,6 @@ func tenantRows() []accessRow {
 		{"GET /api/v1/retained", RoleViewer, forTenants},
 		{"GET /api/v1/retained/{id}", RoleOperator, audited | forTenants},
 		{"DELETE /api/v1/retained", RoleOperator, forTenants | repairs},
-		{"POST /api/v1/messages", RoleOperator, forTenants | publishing},
-		{"POST /api/v1/commands", RoleOperator, forTenants | publishing},
-		{"GET /api/v1/sessions/{id}/commands", RoleViewer, forTenants | publishing},
-		{"GET /api/v1/sessions/{id}/commands/{command}", RoleViewer, forTenants | publishing},
-		{"PUT /api/v1/sessions/{id}/commands/{command}", RoleOperator, forTenants | publishing},
-		{"DELETE /api/v1/sessions/{id}/commands/{command}", RoleOperator, forTenants | publishing},
 		{"GET /api/v1/trace", RoleOperator, audited | forTenants},
 		{"GET /api/v1/apikeys", RoleAdmin, forTenants},
 		{"GET /api/v1/apikeys/{id}", RoleAdmin, forTenants},
@@ -203,6 +199,18 @@ func tenantRows() []accessRow {
 		{"GET /api/v1/bans", RoleViewer, forTenants},
 		{"POST /api/v1/bans", RoleAdmin, forTenants},
 		{"DELETE /api/v1/bans/{id}", RoleAdmin, forTenants},
+	}
+}
+
+// publishingRows are the routes that a key with the scope publish may use.
+func publishingRows() []accessRow {
+	return []accessRow{
+		{"POST /api/v1/messages", RoleOperator, forTenants | publishing},
+		{"POST /api/v1/commands", RoleOperator, forTenants | publishing},
+		{"GET /api/v1/sessions/{id}/commands", RoleViewer, forTenants | publishing},
+		{"GET /api/v1/sessions/{id}/commands/{command}", RoleViewer, forTenants | publishing},
+		{"PUT /api/v1/sessions/{id}/commands/{command}", RoleOperator, forTenants | publishing},
+		{"DELETE /api/v1/sessions/{id}/commands/{command}", RoleOperator, forTenants | publishing},
 	}
 }
 

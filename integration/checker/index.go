@@ -158,14 +158,13 @@ func (x *index) client(name string) *client {
 }
 
 func (x *index) add(e *Event) error {
-	if e.End != 0 && e.End < e.T {
+	switch {
+	case e.End != 0 && e.End < e.T:
 		return fmt.Errorf("history: %s of %s returned at %d before it was invoked at %d", e.Kind, e.Client, e.End, e.T)
-	}
-	if e.Stream != nil {
+	case e.Stream != nil:
 		x.streamEvents = append(x.streamEvents, e)
 		return nil
-	}
-	if e.Command != nil {
+	case e.Command != nil:
 		x.commandEvents = append(x.commandEvents, e)
 		return nil
 	}
@@ -197,8 +196,7 @@ func (x *index) add(e *Event) error {
 	case Closed:
 		x.client(e.Client).close(e)
 	case Subscribe, Unsubscribe:
-		c := x.client(e.Client)
-		if s := c.subscribe(e); s != nil {
+		if s := x.client(e.Client).subscribe(e); s != nil {
 			x.enter(s, x.clientOf[e.Client])
 		}
 	case Deliver:
