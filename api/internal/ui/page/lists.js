@@ -13,9 +13,9 @@ const pageSize = 50;
 const before = new Map();
 
 /** One page of a list. A search is costly, so it is not repeated by the clock. param names the cursor in the address. */
-export function paged(route, query, cols, { searching, empty, warn, param = "cursor" } = {}) {
+export function paged(route, query, cols, { searching, empty, warn, param } = {}) {
   const { cursor = "" } = query, address = location.hash;
-  const step = (text, at) => h("a", { href: changed({ [param]: at }) }, text);
+  const step = (text, at) => h("a", { href: changed({ [param ?? "cursor"]: at }) }, text);
   const read = at => list(route, { ...query, cursor: at, limit: pageSize });
   return live(async () => {
     let page = await read(cursor);
