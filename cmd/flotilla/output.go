@@ -30,6 +30,9 @@ const maxTable = 100
 
 // printList prints a list in the format of -o.
 func printList[T any](ad *admin, list client.List[json.RawMessage], name func(T) string, cols []column[T]) error {
+	if ad.format == "json" && len(list.Items) > 0 {
+		return printJSONList(ad.app.out, list)
+	}
 	switch ad.format {
 	case "json", "yaml":
 		raw, err := json.Marshal(list)
